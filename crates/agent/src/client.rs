@@ -12,6 +12,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use cetcd_core::{
     EtcdVersion, InstanceId,
+    backup::{RestoreFindings, RestoreTest},
     disk::Disk,
     member::{MemberCertificates, MemberSpec},
     observed::MemberData,
@@ -29,13 +30,13 @@ use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::{TokioExecutor, TokioTimer},
 };
-use serde::de::DeserializeOwned;
+use serde::{Serialize, de::DeserializeOwned};
 use tokio::{fs::File, sync::broadcast, time::timeout};
 use tokio_util::io::ReaderStream;
 
 use crate::{
     certificates,
-    protocol::{BEAT, CALL, CHANGES, Call, DATA, MAKE_DATA, MakeData},
+    protocol::{BEAT, CALL, CHANGES, Call, DATA, MAKE_DATA, MakeData, RESTORE_TEST, TEST},
 };
 
 /// How long a connection may take to come about.
@@ -122,6 +123,22 @@ impl RemoteMembers {
         let body = serde_json::to_vec(&call).map_err(|error| self.unreachable(error))?;
         let body = Full::new(Bytes::from(body)).map_err(|never| match never {}).boxed();
         self.result(self.request(CALL).method("POST").body(body), call.longest()).await
+    }
+
+    /// Sends a plain snapshot to `path`, with what is to be done with it in `header`.
+    async fn send_snapshot<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        header: &str,
+        job: &(impl Serialize + Sync),
+        file: &Path,
+    ) -> Result<T, Error> {
+        let unreadable =
+            |error: std::io::Error| Error::Io { doing: format!("read {}", file.display()), source: error.into() };
+        let job = serde_json::to_string(job).map_err(|error| self.unreachable(error))?;
+        let file = File::open(file).await.map_err(unreadable)?;
+        let body = StreamBody::new(ReaderStream::with_capacity(file, 256 * 1024).map_ok(Frame::data)).boxed();
+        self.result(self.request(path).method("POST").header(header, job).body(body), MAKING).await
     }
 
     /// Passes on which instances changed, for as long as the agent says so.
@@ -214,14 +231,9 @@ impl Members for RemoteMembers {
     }
 
     async fn make_data(&self, instance: &InstanceId, from: &PlainSnapshot, members: &[NewData]) -> Result<(), Error> {
-        let unreadable =
-            |error: std::io::Error| Error::Io { doing: format!("read {}", from.file.display()), source: error.into() };
         let (version, raise_by) = (from.version.clone(), from.raise_by);
         let wanted = MakeData { instance: instance.clone(), version, raise_by, members: members.to_vec() };
-        let wanted = serde_json::to_string(&wanted).map_err(|error| self.unreachable(error))?;
-        let file = File::open(&from.file).await.map_err(unreadable)?;
-        let body = StreamBody::new(ReaderStream::with_capacity(file, 256 * 1024).map_ok(Frame::data)).boxed();
-        let made = self.result(self.request(DATA).method("POST").header(MAKE_DATA, wanted).body(body), MAKING).await;
+        let made = self.send_snapshot(DATA, MAKE_DATA, &wanted, &from.file).await;
         // Used up, as by any runtime.
         if let Err(error) = tokio::fs::remove_file(&from.file).await {
             tracing::warn!(file = %from.file.display(), %error, "the plain snapshot of a restore stays for now");
@@ -264,6 +276,10 @@ impl Software for RemoteMembers {
 
     async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error> {
         self.call(Call::EnsureVersion(version.clone())).await
+    }
+
+    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
+        self.send_snapshot(TEST, RESTORE_TEST, test, file).await
     }
 
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {

@@ -4,6 +4,7 @@
 //! |---|---|---|
 //! | `POST /v1/call` | a [`Call`] | the result of the method, or its error |
 //! | `POST /v1/make-data` with the header [`MAKE_DATA`] | the plain snapshot | the same |
+//! | `POST /v1/test-restore` with the header [`RESTORE_TEST`] | the plain snapshot | the same |
 //! | `GET /v1/changes` | | a line for each instance of which a process ended; an empty one every [`BEAT`] |
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
@@ -17,10 +18,14 @@ use serde::{Deserialize, Serialize};
 
 pub const CALL: &str = "/v1/call";
 pub const DATA: &str = "/v1/make-data";
+pub const TEST: &str = "/v1/test-restore";
 pub const CHANGES: &str = "/v1/changes";
 
 /// The header with a [`MakeData`].
 pub const MAKE_DATA: &str = "cetcd-make-data";
+
+/// The header with a [`RestoreTest`](cetcd_core::backup::RestoreTest).
+pub const RESTORE_TEST: &str = "cetcd-restore-test";
 
 /// How often an agent shows that it lives while nothing changes.
 pub const BEAT: Duration = Duration::from_secs(5);

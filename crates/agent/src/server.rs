@@ -3,6 +3,7 @@
 use std::{convert::Infallible, io, path::PathBuf, sync::Arc};
 
 use bytes::Bytes;
+use cetcd_core::backup::{RestoreFindings, RestoreTest};
 use cetcd_pki::tls::{self, CertificateDer};
 use cetcd_runtime::{Error, Members, PlainSnapshot, Software};
 use futures::stream;
@@ -12,7 +13,8 @@ use hyper::{
     body::{Frame, Incoming},
     service::service_fn,
 };
-use serde::Serialize;
+use serde::{Serialize, de::DeserializeOwned};
+use tempfile::TempPath;
 use tokio::{
     io::AsyncWriteExt,
     net::TcpListener,
@@ -23,7 +25,7 @@ use tracing::info;
 
 use crate::{
     certificates,
-    protocol::{BEAT, CALL, CHANGES, Call, DATA, MAKE_DATA, MakeData},
+    protocol::{BEAT, CALL, CHANGES, Call, DATA, MAKE_DATA, MakeData, RESTORE_TEST, TEST},
 };
 
 /// Connections at a time; more wait.
@@ -64,11 +66,12 @@ pub async fn serve(
     let agent = Arc::new(agent);
     let service_of = move |_: &CertificateDer<'_>| {
         let agent = Arc::clone(&agent);
-        Some(service_fn(move |request| {
-            // By a task: what was begun is not cut off where the control plane no longer waits for it.
-            let answered = tokio::spawn(Arc::clone(&agent).answer(request));
+        Some(service_fn(move |request: Request<Incoming>| {
+            let gives_way = request.uri().path() == TEST;
+            let answer = Arc::clone(&agent).answer(request);
             let failed = |error| refused(StatusCode::INTERNAL_SERVER_ERROR, &format!("the agent failed: {error}"));
-            async move { Ok(answered.await.unwrap_or_else(failed)) }
+            // By a task: what was begun on a member is not cut off where the control plane no longer waits for it.
+            async move { Ok(if gives_way { answer.await } else { tokio::spawn(answer).await.unwrap_or_else(failed) }) }
         }))
     };
     tls::serve(listener, MOST_CONNECTIONS, config, service_of, shutdown).await;
@@ -89,6 +92,11 @@ fn result<T: Serialize>(result: Result<T, Error>) -> Response<Body> {
     }
 }
 
+/// What is to be done with the snapshot in the request's body.
+fn job<T: DeserializeOwned>(request: &Request<Incoming>, header: &str) -> Option<T> {
+    serde_json::from_slice(request.headers().get(header)?.as_bytes()).ok()
+}
+
 impl Agent {
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
         match (request.method(), request.uri().path()) {
@@ -104,13 +112,14 @@ impl Agent {
                     Err(_) => refused(StatusCode::BAD_REQUEST, "this agent does not know that call; is it older?"),
                 }
             }
-            (&Method::POST, DATA) => {
-                let wanted = request.headers().get(MAKE_DATA).map(|wanted| serde_json::from_slice(wanted.as_bytes()));
-                match wanted {
-                    Some(Ok(wanted)) => result(self.make_data(wanted, request.into_body()).await),
-                    _ => refused(StatusCode::BAD_REQUEST, "it does not say what data is to be made"),
-                }
-            }
+            (&Method::POST, DATA) => match job(&request, MAKE_DATA) {
+                Some(wanted) => result(self.make_data(wanted, request.into_body()).await),
+                None => refused(StatusCode::BAD_REQUEST, "it does not say what data is to be made"),
+            },
+            (&Method::POST, TEST) => match job(&request, RESTORE_TEST) {
+                Some(test) => result(self.test_restore(&test, request.into_body()).await),
+                None => refused(StatusCode::BAD_REQUEST, "it does not say what the snapshot has to hold"),
+            },
             (&Method::GET, CHANGES) => self.changes(),
             _ => refused(StatusCode::NOT_FOUND, "there is nothing here"),
         }
@@ -144,8 +153,8 @@ impl Agent {
         }
     }
 
-    /// Keeps the snapshot beside the members' data, and makes theirs of it once all of it is there.
-    async fn make_data(&self, wanted: MakeData, mut body: Incoming) -> Result<(), Error> {
+    /// Keeps a snapshot beside the members' data.
+    async fn receive(&self, mut body: Incoming) -> Result<TempPath, Error> {
         let file = tempfile::Builder::new().suffix(".db").tempfile_in(&self.work_dir);
         let failed = |error: io::Error| Error::Io {
             doing: format!("write a snapshot to {}", self.work_dir.display()),
@@ -161,6 +170,15 @@ impl Agent {
             }
         }
         file.flush().await.map_err(failed)?;
+        Ok(path)
+    }
+
+    async fn test_restore(&self, test: &RestoreTest, body: Incoming) -> Result<RestoreFindings, Error> {
+        self.software.test_restore(&self.receive(body).await?, test).await
+    }
+
+    async fn make_data(&self, wanted: MakeData, body: Incoming) -> Result<(), Error> {
+        let path = self.receive(body).await?;
         let MakeData { instance, version, raise_by, members } = wanted;
         let from = PlainSnapshot { file: path.to_path_buf(), version, raise_by };
         self.members.make_data(&instance, &from, &members).await

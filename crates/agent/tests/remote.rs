@@ -16,12 +16,16 @@ use cetcd_agent::{
 };
 use cetcd_core::{
     EtcdVersion, InstanceId,
+    backup::{RestoreFindings, RestoreTest},
     member::{MemberCertificates, MemberSpec},
     observed::MemberData,
     presence::Doubt,
 };
 use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software, Stop};
-use tokio::{sync::broadcast, task::JoinHandle};
+use tokio::{
+    sync::{Notify, broadcast, watch},
+    task::JoinHandle,
+};
 
 const VERSION: EtcdVersion = EtcdVersion::new(3, 5, 30);
 const TIMEOUT: Duration = Duration::from_secs(20);
@@ -34,6 +38,9 @@ fn id() -> InstanceId {
 struct Noted {
     asked: Mutex<Vec<String>>,
     changes: broadcast::Sender<InstanceId>,
+    /// A restore test without an end has begun.
+    begun: Notify,
+    testing: watch::Sender<()>,
 }
 
 impl Noted {
@@ -134,6 +141,20 @@ impl Software for Noted {
         Err(Error::Software { reason: format!("etcd {version} is not listed"), retryable: false })
     }
 
+    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
+        if test.compaction_pending {
+            // Its receiver lives for as long as the test does.
+            let _under_way = self.testing.subscribe();
+            self.begun.notify_one();
+            std::future::pending::<()>().await;
+        }
+        Ok(RestoreFindings {
+            failure: std::fs::read_to_string(file).ok(),
+            revision: test.revision,
+            ..Default::default()
+        })
+    }
+
     async fn raises_revisions(&self, _: &EtcdVersion) -> Result<bool, Error> {
         Ok(true)
     }
@@ -152,7 +173,12 @@ impl Fixture {
     fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         certificates::issue(dir.path(), Ipv4Addr::LOCALHOST.into(), jiff::Timestamp::now()).unwrap();
-        let members = Arc::new(Noted { asked: Mutex::default(), changes: broadcast::Sender::new(16) });
+        let members = Arc::new(Noted {
+            asked: Mutex::default(),
+            changes: broadcast::Sender::new(16),
+            begun: Notify::new(),
+            testing: watch::Sender::new(()),
+        });
         let (address, agent) = run(&members, dir.path(), ([127, 0, 0, 1], 0).into());
         let remote = RemoteMembers::new(address, &dir.path().join(CONTROL_PLANE)).unwrap();
         Self { dir, members, address, agent, remote }
@@ -212,6 +238,37 @@ async fn a_snapshot_comes_to_the_agent_whole_and_is_used_up() {
     assert_eq!(fixture.asked(), [format!("3000000 bytes, whole: true, for 1 as {VERSION}")]);
     assert!(!file.exists());
     assert_eq!(std::fs::read_dir(fixture.dir.path().join("work")).unwrap().count(), 0);
+}
+
+async fn restore_test(fixture: &Fixture, is_endless: bool) -> RestoreFindings {
+    let file = fixture.dir.path().join("plain.db");
+    std::fs::write(&file, "no database").unwrap();
+    let buckets = std::collections::BTreeMap::new();
+    let test = RestoreTest {
+        instance: id(),
+        version: VERSION,
+        bytes: 11,
+        revision: 7,
+        compaction_pending: is_endless,
+        buckets,
+    };
+    fixture.remote.test_restore(&file, &test).await.unwrap()
+}
+
+#[tokio::test]
+async fn a_restore_test_is_made_by_the_agent() {
+    let findings = restore_test(&Fixture::new(), false).await;
+    assert_eq!((findings.failure.as_deref(), findings.revision), (Some("no database"), 7));
+}
+
+#[tokio::test]
+async fn a_restore_test_ends_when_the_control_plane_no_longer_waits_for_it() {
+    let fixture = Fixture::new();
+    tokio::select! {
+        findings = restore_test(&fixture, true) => panic!("it has no end: {findings:?}"),
+        () = fixture.members.begun.notified() => {}
+    }
+    tokio::time::timeout(TIMEOUT, fixture.members.testing.closed()).await.unwrap();
 }
 
 #[tokio::test]

@@ -51,7 +51,7 @@ pub mod seal;
 pub mod store;
 
 pub use about::{About, SnapshotId};
-pub use drill::DrillOptions;
+pub use drill::RestoreTester;
 pub use error::Error;
 pub use key::BackupKey;
 pub use location::Location;

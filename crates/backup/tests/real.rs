@@ -16,7 +16,7 @@ use std::{
 };
 
 use cetcd_backup::{
-    DrillOptions, DrillOutcome, Error, Location, Progress, Repository, RestoreTool, RestoredMember,
+    DrillOutcome, DrillResult, Error, Location, Progress, Repository, RestoreTester, RestoreTool, RestoredMember,
     drill::remove_leftovers, restore::DEFAULT_BUMP, store,
 };
 use cetcd_core::{
@@ -40,6 +40,20 @@ const PASSWORD: &str = "correct horse battery staple";
 fn in_folder(folder: &Path) -> Repository {
     let store = store::open(&Location::Folder(folder.to_owned())).unwrap();
     Repository::new(store, Arc::new(SystemClock), Arc::new(support::Counted::default()))
+}
+
+/// Where and with what a restore test is made.
+struct DrillOptions {
+    work_dir: PathBuf,
+    version: EtcdVersion,
+    binaries: cetcd_etcd::Binaries,
+}
+
+/// Tests the snapshot `snap-1` on this machine.
+async fn tested(repository: &Repository, options: &DrillOptions) -> Result<DrillResult, Error> {
+    let tester = RestoreTester { work_dir: options.work_dir.clone(), binaries: options.binaries.clone() };
+    let job = |plain: PathBuf, test| async move { tester.test(&plain, &test, jiff::Timestamp::now()).await };
+    repository.drill(&key(), &instance(), &id("snap-1"), &options.version, &options.work_dir, job).await
 }
 
 fn admin() -> LiveAdmin {
@@ -192,7 +206,7 @@ async fn there_and_back(version: EtcdVersion) {
     let binaries = etcd::versions().binaries(&version).unwrap();
     let drills = work.path().join("drills");
     let options = DrillOptions { work_dir: drills.clone(), version: version.clone(), binaries: binaries.clone() };
-    let drill = repository.drill(&key(), &instance(), &id("snap-1"), &options).await.unwrap();
+    let drill = tested(&repository, &options).await.unwrap();
     assert_eq!(drill.outcome, DrillOutcome::Passed);
     assert_eq!((drill.revision, drill.keys), (manifest.contents.revision, manifest.contents.keys));
     let source_hash = admin().hash_kv(&source.target, manifest.contents.revision).await.unwrap();
@@ -356,7 +370,7 @@ async fn a_drill_with_a_damaged_snapshot_fails_and_says_so() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x10;
     fs::write(&data, bytes).unwrap();
-    let drill = repository.drill(&key(), &instance(), &id("snap-1"), &options).await.unwrap();
+    let drill = tested(&repository, &options).await.unwrap();
     assert!(matches!(&drill.outcome, DrillOutcome::Failed(reason) if reason.contains("damaged")), "{drill:?}");
     let kept = repository.drill_result(&key(), &instance(), &id("snap-1")).await.unwrap();
     assert_eq!(kept, Some(drill));
@@ -407,7 +421,7 @@ async fn a_drill_that_gives_way_leaves_nothing() {
     };
     let (key, instance, id) = (key(), instance(), id("snap-1"));
     tokio::select! {
-        done = repository.drill(&key, &instance, &id, &options) => panic!("it was over first: {done:?}"),
+        done = tested(&repository, &options) => panic!("it was over first: {done:?}"),
         () = until(&|found| found.iter().any(|file| file.ends_with("/etcd.log"))) => {}
     }
     // With its member.

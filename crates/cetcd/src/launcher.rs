@@ -1,11 +1,16 @@
 //! Joins the process runtime with what is known of etcd's flags, files and binaries.
 
-use std::{io, path::Path, sync::Arc};
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
 
 use async_trait::async_trait;
-use cetcd_backup::{RestoreTool, RestoredMember};
+use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, drill};
 use cetcd_core::{
     EtcdVersion,
+    backup::{RestoreFindings, RestoreTest},
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
 };
@@ -15,12 +20,20 @@ use cetcd_runtime::{CommandLine, Error, Launcher, PlainSnapshot, Software, proce
 /// The versions of etcd on this machine: what members are started with, and what makes and reads their data.
 pub struct HostSoftware {
     installer: Arc<dyn Installer>,
+    /// Where the throw-away members of restore tests are.
+    drills: PathBuf,
 }
 
 impl HostSoftware {
-    /// What `installer` has and brings.
-    pub fn new(installer: Arc<dyn Installer>) -> Arc<Self> {
-        Arc::new(Self { installer })
+    /// What `installer` has and brings. Removes what restore tests of an earlier process left in the data directory `dir`.
+    pub async fn open(installer: Arc<dyn Installer>, dir: &Path) -> Arc<Self> {
+        let drills = dir.join(crate::storage::WORK_DIR).join("drills");
+        let cleared = drills.clone();
+        // What stays costs space until the next start; it is no reason not to serve.
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || drill::remove_leftovers(&cleared)).await {
+            tracing::warn!(%error, "what restore tests left in the data directory stays for now");
+        }
+        Arc::new(Self { installer, drills })
     }
 
     /// The version's binaries, brought only where they are not there: one that is no longer offered is still used.
@@ -34,9 +47,12 @@ impl HostSoftware {
 
     async fn restore_tool(&self, version: &EtcdVersion) -> Result<RestoreTool, Error> {
         let binaries = self.binaries(version).await?;
-        let tool = RestoreTool::find(version, &binaries).await;
-        tool.map_err(|error| Error::Software { reason: error.to_string(), retryable: error.is_retryable() })
+        RestoreTool::find(version, &binaries).await.map_err(of_tool)
     }
+}
+
+fn of_tool(error: cetcd_backup::Error) -> Error {
+    Error::Software { reason: error.to_string(), retryable: error.is_retryable() }
 }
 
 #[async_trait]
@@ -47,6 +63,11 @@ impl Software for HostSoftware {
 
     async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error> {
         self.binaries(version).await.map(drop)
+    }
+
+    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
+        let tester = RestoreTester { work_dir: self.drills.clone(), binaries: self.binaries(&test.version).await? };
+        tester.test(file, test, jiff::Timestamp::now()).await.map_err(of_tool)
     }
 
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
@@ -124,7 +145,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_version_that_is_there_starts_and_restores_members_though_it_is_no_longer_offered() {
-        let software = HostSoftware::new(Arc::new(NoLongerOffered));
+        let dir = tempfile::tempdir().unwrap();
+        let software = HostSoftware::open(Arc::new(NoLongerOffered), dir.path()).await;
         software.ensure(&VERSION).await.unwrap();
         assert!(!software.raises_revisions(&VERSION).await.unwrap());
     }

@@ -100,12 +100,11 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     state.first_start_is_done()?;
     let mut registry = Registry::default();
 
-    let (admin, versions) = (Arc::clone(&base.admin), Arc::clone(&base.versions));
-    let backups = Arc::new(backups(&base.settings, &base.dir, &base.store, &base.sealer, admin, versions)?);
+    let backups = Arc::new(backups(&base.settings, &base.dir, &base.store, &base.sealer, Arc::clone(&base.admin))?);
     let cleared = Arc::clone(&backups);
     // What stays costs space until the next start; it is no reason not to serve.
     if let Err(error) = tokio::task::spawn_blocking(move || cleared.clear_work_dir()).await? {
-        tracing::warn!(%error, "what restores and restore tests left in the data directory stays for now");
+        tracing::warn!(%error, "what restores left in the data directory stays for now");
     }
     let world = world(&base, Arc::clone(&backups), &mut registry).await?;
     let endpoints = Arc::clone(&world.endpoints);
@@ -258,7 +257,7 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
             let remote = RemoteMembers::new(address, certificates).context("`runtime.agent`")?;
             (Arc::clone(&remote) as _, remote)
         } else {
-            let software = HostSoftware::new(Arc::clone(&base.versions) as _);
+            let software = HostSoftware::open(Arc::clone(&base.versions) as _, &base.dir).await;
             (ProcessMembers::open(options, Arc::clone(&software) as _).await?, software)
         };
     Ok(World {
@@ -301,7 +300,7 @@ pub async fn agent(
     let _members = state::claim_members(&dir)?;
     let options = runtime_options(settings, &dir)?;
     let work_dir = options.root.join("agent");
-    let software = HostSoftware::new(Arc::new(versions(settings)?));
+    let software = HostSoftware::open(Arc::new(versions(settings)?), &dir).await;
     let members = ProcessMembers::open(options, Arc::clone(&software) as _).await?;
     let listener = cetcd_endpoint::listen(listen).with_context(|| format!("cannot listen on {listen}"))?;
     let agent = cetcd_agent::Agent { members, software, certificates, work_dir };

@@ -6,11 +6,14 @@ use anyhow::{Context, Result};
 use cetcd_backup::{Location, ObjectStore, store};
 use cetcd_controller::backups::{StorageDependencies, StoredBackups};
 use cetcd_core::clock::SystemClock;
-use cetcd_etcd::{client::LiveAdmin, versions::Versions};
+use cetcd_etcd::client::LiveAdmin;
 use cetcd_store::{Store, seal::Sealer};
 use secrecy::ExposeSecret;
 
 use crate::{settings::Settings, system::SystemEntropy};
+
+/// Where snapshots are while they are restored or tested, in the data directory.
+pub const WORK_DIR: &str = "backup-work";
 
 /// The storage that backups go to.
 pub fn storage(settings: &Settings, dir: &Path) -> Result<Arc<dyn ObjectStore>> {
@@ -39,7 +42,6 @@ pub fn backups(
     store: &Arc<dyn Store>,
     sealer: &Sealer,
     admin: Arc<LiveAdmin>,
-    versions: Arc<Versions>,
 ) -> Result<StoredBackups> {
     let (location, credentials) = place(settings, dir)?;
     // Said at the start, not by the first backup.
@@ -48,8 +50,7 @@ pub fn backups(
         store: Arc::clone(store),
         sealer: sealer.clone(),
         admin,
-        installer: versions,
-        work_dir: dir.join("backup-work"),
+        work_dir: dir.join(WORK_DIR),
         location,
         credentials,
         clock: Arc::new(SystemClock),

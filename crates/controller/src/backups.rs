@@ -23,6 +23,7 @@ use cetcd_core::{
     backup::{Contents, Drill, Snapshot},
 };
 use cetcd_etcd::{Login, admin::Target};
+use cetcd_runtime::Software;
 
 pub use keeper::{BackupOutcome, Keeper};
 pub use metrics::BackupMetrics;
@@ -61,7 +62,7 @@ pub trait Backups: Send + Sync + 'static {
 
     /// Restores the snapshot into a member of its own that is thrown away, and compares. That it does not restore is
     /// an outcome; an error is that it could not be tried.
-    async fn drill(&self, snapshot: &Snapshot) -> Result<Drill, BackupError>;
+    async fn drill(&self, snapshot: &Snapshot, software: &dyn Software) -> Result<Drill, BackupError>;
 }
 
 /// The member that a snapshot is taken from.

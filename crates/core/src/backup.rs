@@ -10,10 +10,12 @@
 pub mod health;
 pub mod plan;
 pub mod policy;
+mod restore_test;
 pub mod retention;
 pub mod snapshot;
 #[cfg(test)]
 pub(crate) mod testing;
 
 pub use policy::{Policy, Tiers};
+pub use restore_test::{RestoreFindings, RestoreTest};
 pub use snapshot::{Contents, Drill, Origin, Snapshot, SnapshotState};

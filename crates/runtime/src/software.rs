@@ -1,7 +1,12 @@
 //! Versions of etcd, where members run.
 
+use std::path::Path;
+
 use async_trait::async_trait;
-use cetcd_core::EtcdVersion;
+use cetcd_core::{
+    EtcdVersion,
+    backup::{RestoreFindings, RestoreTest},
+};
 
 use crate::Error;
 
@@ -17,4 +22,9 @@ pub trait Software: Send + Sync + 'static {
     /// Whether the version's tools can raise the revisions of what they restore, so that watchers and caches of clients
     /// notice that the past was changed.
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error>;
+
+    /// Makes a throw-away member of the plain snapshot in `file`, on the caller's machine, and compares what it serves. No
+    /// member of the instance is touched. The file may be used up. A snapshot that does not restore is a finding; an error
+    /// means that no test was made. Dropping the call ends the test.
+    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error>;
 }

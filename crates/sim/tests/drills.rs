@@ -57,7 +57,7 @@ impl Backups for Endless {
         self.of.fetched(snapshot, restore).await
     }
 
-    async fn drill(&self, _snapshot: &Snapshot) -> Result<Drill, BackupError> {
+    async fn drill(&self, _snapshot: &Snapshot, _: &dyn cetcd_runtime::Software) -> Result<Drill, BackupError> {
         self.begun.notify_one();
         std::future::pending().await
     }

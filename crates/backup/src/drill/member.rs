@@ -10,7 +10,7 @@ use std::{
 };
 
 use cetcd_core::{
-    InstanceId,
+    backup::RestoreTest,
     instance::{RunConfig, Security},
     member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
 };
@@ -19,7 +19,7 @@ use cetcd_pki::{Authority, LeafRequest};
 use jiff::{SignedDuration, Timestamp};
 use tokio::process::Child;
 
-use super::{DrillOptions, Ended, leftovers::MARKER};
+use super::{Ended, leftovers::MARKER};
 use crate::{Error, Result, restore::gentle};
 
 /// How long its certificates are good for.
@@ -41,13 +41,8 @@ pub(super) struct Drilled {
 
 impl Drilled {
     /// Chooses where it serves, and makes its certificates.
-    pub fn prepare(
-        place: &Path,
-        instance: &InstanceId,
-        options: &DrillOptions,
-        bytes: u64,
-        now: Timestamp,
-    ) -> Result<Self> {
+    pub fn prepare(place: &Path, test: &RestoreTest, etcd: &Path, now: Timestamp) -> Result<Self> {
+        let RestoreTest { instance, version, bytes, .. } = test;
         let (client, peer) = free_ports().map_err(Error::io("find two free ports on loopback"))?;
         let (certificates, credentials) = issue(now)
             .map_err(|reason| Error::io("make certificates for a restore test")(std::io::Error::other(reason)))?;
@@ -58,7 +53,7 @@ impl Drilled {
             instance: instance.clone(),
             ordinal: 0,
             run: RunConfig {
-                version: options.version.clone(),
+                version: version.clone(),
                 // Its clients are known by their certificate: root, where auth is on.
                 security: Security { https: true, client_cert_auth: true },
                 auto_compaction: None,
@@ -75,7 +70,7 @@ impl Drilled {
             certificates,
         };
         let target = Target { instance: instance.clone(), address: client, credentials: Some(Arc::new(credentials)) };
-        let program = options.binaries.etcd.clone();
+        let program = etcd.to_owned();
         Ok(Self { place: place.to_owned(), spec, paths, program, target, child: None })
     }
 

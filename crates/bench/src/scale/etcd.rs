@@ -282,7 +282,7 @@ impl Backups for Storage {
         self.fetch(snapshot, restore).await.map(|()| PathBuf::new())
     }
 
-    async fn drill(&self, _: &Snapshot) -> Result<Drill, BackupError> {
+    async fn drill(&self, _: &Snapshot, _: &dyn cetcd_runtime::Software) -> Result<Drill, BackupError> {
         Ok(Drill { at: jiff::Timestamp::now(), passed: true, message: String::new(), millis: 1 })
     }
 }

@@ -15,6 +15,7 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId, Status,
+    backup::{RestoreFindings, RestoreTest},
     internet::PublicAddress,
     member::{MemberCertificates, MemberSpec},
     membership::{founded_cluster, founder_id},
@@ -336,6 +337,10 @@ impl Software for Members {
 
     async fn ensure(&self, _: &EtcdVersion) -> Result<(), Error> {
         Ok(())
+    }
+
+    async fn test_restore(&self, _: &std::path::Path, _: &RestoreTest) -> Result<RestoreFindings, Error> {
+        Ok(RestoreFindings::default())
     }
 
     async fn raises_revisions(&self, _: &EtcdVersion) -> Result<bool, Error> {

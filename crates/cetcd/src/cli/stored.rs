@@ -123,8 +123,7 @@ fn on_the_host(
         let state = state::open_present(&dir).await?;
         let (store, sealer): (Arc<dyn Store>, _) = (Arc::new(state.store), state.sealer);
         let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
-        let versions = Arc::new(serve::versions(&settings)?);
-        let backups = Arc::new(storage::backups(&settings, Path::new(&dir), &store, &sealer, admin, versions)?);
+        let backups = Arc::new(storage::backups(&settings, Path::new(&dir), &store, &sealer, admin)?);
         work(backups, store).await
     })
 }

@@ -347,7 +347,7 @@ impl Keeper {
         };
         let outcome = tokio::select! {
             biased;
-            outcome = self.world.backups.drill(&snapshot.value) => Some(outcome),
+            outcome = self.world.backups.drill(&snapshot.value, self.world.software.as_ref()) => Some(outcome),
             () = slot.is_in_the_way() => None,
             () = self.overtaken() => None,
         };

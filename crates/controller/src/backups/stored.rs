@@ -12,14 +12,15 @@ use std::{
 use async_trait::async_trait;
 use bytes::Bytes;
 use cetcd_backup::{
-    About, BackupKey, DrillOptions, Location, Manifest, ObjectStore, Progress, Repository, SnapshotId, drill,
+    About, BackupKey, Location, Manifest, ObjectStore, Progress, Repository, SnapshotId,
     store::{self, Credentials},
 };
 use cetcd_core::{
-    Clock, Entropy, EtcdVersion, InstanceId,
+    Clock, Entropy, InstanceId,
     backup::{Contents, Drill, Origin, Snapshot, SnapshotState},
 };
-use cetcd_etcd::{Binaries, operator::EtcdOperator, versions::Installer};
+use cetcd_etcd::operator::EtcdOperator;
+use cetcd_runtime::Software;
 use cetcd_store::{Compare, Store, Txn, records, seal::Sealer};
 use futures::TryStreamExt;
 use jiff::SignedDuration;
@@ -44,10 +45,7 @@ pub struct StorageDependencies {
     pub sealer: Sealer,
     /// Gives snapshots.
     pub admin: Arc<dyn EtcdOperator>,
-    /// Brings the tools that restore.
-    pub installer: Arc<dyn Installer>,
-    /// Where snapshots and throw-away members are while they are restored: on the disk of the members' data. Nothing
-    /// else may be there.
+    /// Where plain snapshots are while they are restored or tested: on the disk of the members' data.
     pub work_dir: PathBuf,
     /// Where backups go that name no bucket.
     pub location: Location,
@@ -108,10 +106,9 @@ impl StoredBackups {
     #[expect(clippy::disallowed_methods, reason = "the folder is this one's own; nothing of a member is in it")]
     pub fn clear_work_dir(&self) -> std::io::Result<()> {
         match std::fs::remove_dir_all(self.restores()) {
-            Err(error) if error.kind() != std::io::ErrorKind::NotFound => return Err(error),
-            _ => {}
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => Err(error),
+            _ => Ok(()),
         }
-        drill::remove_leftovers(&self.drills()).map(drop).map_err(std::io::Error::other)
     }
 
     /// Writes the plain snapshot, which `etcdutl` takes, to `into`. It is there only once every bit was checked.
@@ -138,17 +135,6 @@ impl StoredBackups {
     /// Where the plain snapshot of a restore is: only once all of it was opened.
     fn plain(&self, restore: &str) -> PathBuf {
         self.restores().join(format!("{restore}.db"))
-    }
-
-    fn drills(&self) -> PathBuf {
-        self.dependencies.work_dir.join("drills")
-    }
-
-    async fn binaries(&self, version: &EtcdVersion) -> Result<Binaries, BackupError> {
-        match self.dependencies.installer.binaries(version) {
-            Some(binaries) => Ok(binaries),
-            None => self.dependencies.installer.install(version).await.map_err(of_etcd),
-        }
     }
 
     fn place(&self, bucket: Option<&str>) -> Result<Place, BackupError> {
@@ -385,15 +371,18 @@ impl Backups for StoredBackups {
         Ok(plain)
     }
 
-    async fn drill(&self, snapshot: &Snapshot) -> Result<Drill, BackupError> {
+    async fn drill(&self, snapshot: &Snapshot, software: &dyn Software) -> Result<Drill, BackupError> {
         let place = self.place(snapshot.bucket.as_deref())?;
         let key = self.known_key(&snapshot.instance, &place).await?;
         let missing =
             || BackupError { reason: format!("nothing is known of {}", snapshot.name), cause: Cause::Damaged };
         let version = snapshot.contents.as_ref().ok_or_else(missing)?.version.clone();
-        let binaries = self.binaries(&version).await?;
-        let options = DrillOptions { work_dir: self.drills(), version, binaries };
-        let result = place.repository.drill(&key, &snapshot.instance, &object_id(snapshot)?, &options).await?;
+        let job = |plain: PathBuf, test| async move {
+            let tested = software.test_restore(&plain, &test).await;
+            tested.map_err(|error| BackupError { reason: error.to_string(), cause: Cause::Passing })
+        };
+        let (id, work_dir) = (object_id(snapshot)?, self.restores());
+        let result = place.repository.drill(&key, &snapshot.instance, &id, &version, &work_dir, job).await?;
         Ok(shown(&result))
     }
 }

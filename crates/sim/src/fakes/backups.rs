@@ -122,7 +122,7 @@ impl Backups for SimBackups {
         self.effect("look for what was fetched for", &snapshot.instance, apply, |_| {}).await
     }
 
-    async fn drill(&self, snapshot: &Snapshot) -> Result<Drill, BackupError> {
+    async fn drill(&self, snapshot: &Snapshot, _: &dyn cetcd_runtime::Software) -> Result<Drill, BackupError> {
         let apply = |state: &mut State| {
             let whole = state.host.stored.get(&key(snapshot)).is_some_and(|stored| stored.contents.is_some());
             let message = if whole { String::new() } else { "it is not there".to_owned() };

@@ -5,6 +5,7 @@ use std::{collections::BTreeSet, net::SocketAddr};
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
+    backup::{RestoreFindings, RestoreTest},
     member::{MemberCertificates, MemberSpec, Start},
     membership::founder_id,
     observed::{MemberData, Peer, Process},
@@ -269,6 +270,10 @@ impl Software for SimMembers {
             Ok(())
         };
         self.0.effect(format!("install {version}"), apply, |_| broken()).await
+    }
+
+    async fn test_restore(&self, _: &std::path::Path, _: &RestoreTest) -> Result<RestoreFindings, Error> {
+        Ok(RestoreFindings::default())
     }
 
     async fn raises_revisions(&self, _version: &EtcdVersion) -> Result<bool, Error> {

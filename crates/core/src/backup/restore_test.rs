@@ -1,0 +1,41 @@
+//! A restore test as a job for a runtime: what a snapshot has to hold, and what was found.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{EtcdVersion, InstanceId};
+
+/// What a snapshot held when it was stored. A member that is made of it has to hold the same.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RestoreTest {
+    /// The instance that the snapshot is of.
+    pub instance: InstanceId,
+    /// The version that restores and serves it.
+    pub version: EtcdVersion,
+    /// Bytes of the plain snapshot.
+    pub bytes: u64,
+    /// The revision of its keys.
+    pub revision: i64,
+    /// Whether a compaction was under way: the member continues it, so its history cannot be compared.
+    pub compaction_pending: bool,
+    /// Entries and CRC-32 (Castagnoli) of each of etcd's buckets.
+    pub buckets: BTreeMap<String, (u64, u32)>,
+}
+
+/// What a restore test found. A figure is 0 where the test did not come to it.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct RestoreFindings {
+    /// Why the snapshot must not be relied upon; absent where it passed.
+    pub failure: Option<String>,
+    /// Milliseconds that etcd's own tool took to make a data directory.
+    pub restore_ms: u64,
+    /// Milliseconds from the start of the member until it served.
+    pub serve_ms: u64,
+    /// The revision that the member served.
+    pub revision: i64,
+    /// Revisions of keys that it had, deletions among them.
+    pub keys: u64,
+    /// What its `HashKV` answered.
+    pub hash_kv: Option<u32>,
+}
