@@ -14,7 +14,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::{RestoreFindings, RestoreTest},
     disk::Disk,
-    member::{MemberCertificates, MemberSpec},
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
 };
 use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software, Stop};
@@ -220,6 +220,10 @@ impl Members for RemoteMembers {
 
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {
         self.call(Call::Examine { instance: instance.clone(), ordinal }).await
+    }
+
+    async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
+        self.call(Call::Log { instance: instance.clone(), ordinal, range }).await
     }
 
     async fn quarantine(&self, instance: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {

@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    member::{MemberCertificates, MemberSpec},
+    member::{LogRange, MemberCertificates, MemberSpec},
 };
 use cetcd_runtime::{NewData, Stop};
 use serde::{Deserialize, Serialize};
@@ -40,6 +40,7 @@ pub enum Call {
     Stop { instance: InstanceId, ordinal: u32, stop: Stop },
     Remove { instance: InstanceId, ordinal: u32 },
     Examine { instance: InstanceId, ordinal: u32 },
+    Log { instance: InstanceId, ordinal: u32, range: LogRange },
     Quarantine { instance: InstanceId, ordinal: u32, label: String },
     DropQuarantined { instance: InstanceId, name: String },
     SwapData { instance: InstanceId, ordinal: u32, token: String },
@@ -57,9 +58,12 @@ impl Call {
     /// version as long as its download.
     pub fn longest(&self) -> Duration {
         match self {
-            Self::Place { .. } | Self::Examine { .. } | Self::Observe { .. } | Self::Disks | Self::HasVersion(_) => {
-                Duration::from_secs(15)
-            }
+            Self::Place { .. }
+            | Self::Examine { .. }
+            | Self::Log { .. }
+            | Self::Observe { .. }
+            | Self::Disks
+            | Self::HasVersion(_) => Duration::from_secs(15),
             Self::Ensure(_) | Self::PutCertificates { .. } | Self::Stop { .. } => Duration::from_secs(60),
             _ => Duration::from_secs(15 * 60),
         }

@@ -17,7 +17,7 @@ use cetcd_agent::{
 use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::{RestoreFindings, RestoreTest},
-    member::{MemberCertificates, MemberSpec},
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
     presence::Doubt,
 };
@@ -84,6 +84,10 @@ impl Members for Noted {
 
     async fn examine(&self, _: &InstanceId, _: u32) -> Result<MemberData, Error> {
         Ok(MemberData { cluster_id: u64::MAX, member_id: 1, index: 2, revision: 3, peers: Vec::new() })
+    }
+
+    async fn log(&self, _: &InstanceId, _: u32, _: LogRange) -> Result<LogPage, Error> {
+        Ok(LogPage::default())
     }
 
     async fn quarantine(&self, _: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {

@@ -45,3 +45,13 @@ enumeration! {
         Failed = "failed",
     }
 }
+
+enumeration! {
+    /// Which upgrades an instance gets without a request.
+    AutoUpgrade {
+        /// None.
+        Off = "off",
+        /// To new patches of its minor version.
+        Patch = "patch",
+    }
+}

@@ -9,7 +9,7 @@ use crate::settings::Settings;
 
 /// The folders whose file systems matter: of data, of etcd's versions, and of backups that are kept on this machine.
 pub fn places(settings: &Settings, dir: &Path) -> Vec<Place> {
-    let versions = settings.etcd.versions_dir.clone().or_else(cetcd_etcd::versions::default_versions_dir);
+    let versions = settings.etcd.dir().ok();
     let backups = match settings.backup.url.as_deref().map(Location::parse) {
         Some(Ok(Location::Folder(path))) => Some(path),
         _ => None,

@@ -4,7 +4,12 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use cetcd_controller::World;
-use cetcd_core::{Instance, disk::merged, status::MemberRecord};
+use cetcd_core::{
+    Instance,
+    disk::merged,
+    member::{LogPage, LogRange},
+    status::MemberRecord,
+};
 use cetcd_etcd::{
     MemberStatus,
     admin::{ClientCredentials, EtcdAdmin, Target},
@@ -74,6 +79,10 @@ impl LiveMembers for Live {
 
 #[async_trait]
 impl LiveClusters for Live {
+    async fn log(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, String> {
+        self.world.members.log(&instance.id, ordinal, range).await.map_err(|error| error.to_string())
+    }
+
     async fn status(&self, instance: &Instance, member: &MemberRecord) -> Result<MemberStatus, String> {
         let target = self.target(instance, member).await?;
         self.admin.status(&target).await.map_err(|error| error.to_string())

@@ -1,5 +1,6 @@
 //! cetcd: a managed etcd service that you run yourself.
 
+mod advisories;
 mod audit_copy;
 mod cli;
 mod copies;

@@ -39,6 +39,7 @@ use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::{
+    advisories,
     audit_copy::AuditCopy,
     copies::Copies,
     disks,
@@ -160,7 +161,12 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     if let Some(copy) = audit_copy(&base.settings, &base.dir) {
         background.spawn(copy.run(stop.clone()));
     }
-    background.spawn(end_expired(gateway.clone(), Arc::clone(&base.clock), stop.clone()));
+    background.spawn(upkeep(
+        gateway.clone(),
+        world.clone(),
+        base.settings.upgrade.concurrency.get().into(),
+        stop.clone(),
+    ));
     // A Prometheus that watches instances verifies the API, too.
     let renewed = move || reached().map(|now| drop(tell.send_replace(now)));
     background.spawn(tls::keep_current(presented, renewed, reload, stop.clone()));
@@ -213,14 +219,12 @@ fn audit_copy(settings: &Settings, dir: &Path) -> Option<AuditCopy> {
     Some(AuditCopy { taken: log.with_extension("copied"), log: AuditOptions::new(log), to, post })
 }
 
-/// Sees to instances whose lease has ended, until `stop`.
-async fn end_expired(gateway: Gateway<Service>, clock: Arc<dyn Clock>, stop: CancellationToken) {
-    const EVERY: Duration = Duration::from_secs(60);
-    while !stop.is_cancelled() {
-        tokio::select! {
-            () = stop.cancelled() => {}
-            () = tokio::time::sleep(EVERY) => gateway.service().end_expired(clock.now()).await,
-        }
+/// Makes the requests that no person makes, until `stop`: it ends instances whose lease has ended, and begins patches.
+async fn upkeep(gateway: Gateway<Service>, world: World, upgrades: usize, stop: CancellationToken) {
+    const EVERY: Duration = Duration::from_secs(15);
+    while stop.run_until_cancelled(tokio::time::sleep(EVERY)).await.is_some() {
+        gateway.service().end_expired(world.clock.now()).await;
+        gateway.service().patch(&world.policies, upgrades, world.clock.now()).await;
     }
 }
 
@@ -283,6 +287,7 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
             quarantine_retention: settings.recovery.quarantine_retention(),
             isolate_expired: settings.charging.on_expiry == OnExpiry::Isolate,
             low_disk: settings.monitor.low_disk(),
+            advisories: advisories::load(&settings.etcd.dir()?).into(),
         },
         confirms_loss: true,
     })
@@ -447,9 +452,7 @@ fn preferred_region(regions: &[String]) -> &str {
 
 /// Etcd's binaries: in the folder of the settings, else in the user's cache folder, which `make versions` fills.
 pub fn versions(settings: &Settings) -> Result<Versions> {
-    let dir = settings.etcd.versions_dir.clone().or_else(cetcd_etcd::versions::default_versions_dir);
-    let dir = dir.context("neither `etcd.versions_dir` nor a home directory is set; set CETCD_ETCD_VERSIONS_DIR")?;
-    let mut options = cetcd_etcd::versions::Options::new(dir);
+    let mut options = cetcd_etcd::versions::Options::new(settings.etcd.dir()?);
     options.url_template = settings.etcd.download.then(|| settings.etcd.download_url.clone());
     options.search_path = settings.etcd.search_path;
     for (version, sum) in &settings.etcd.sums {

@@ -19,6 +19,7 @@ mod failure;
 mod metrics;
 mod observe;
 mod opened;
+mod operation;
 mod place;
 pub mod prometheus;
 mod queue;

@@ -146,7 +146,7 @@ impl TaskMetrics {
         if task.is_open() {
             return;
         }
-        let labels = TaskLabels { r#type: task.kind.as_str(), state: task.state.as_str() };
+        let labels = TaskLabels { r#type: task.type_name(), state: task.state.as_str() };
         let took = task.updated_at.duration_since(task.created_at);
         self.0.get_or_create(&labels).observe(took.as_secs_f64().max(0.0));
     }

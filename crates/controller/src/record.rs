@@ -116,6 +116,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if decision.step == Step::Converged {
         next.observed_generation = instance.generation;
         next.rotation.settled = next.rotation.trust;
+        next.operation = None;
     }
     next.strangers = membership::noted_strangers(status, observed, now);
     for record in &mut next.members {
@@ -153,6 +154,9 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if next.quorum.recovery().is_none() {
         next.quorum = recovery::assess(&next, observed, now).into();
     }
+    if findings.inputs.pause().is_some() {
+        next.restart_timeouts();
+    }
     next.quarantined = quarantine::noted(status, observed, now);
     // A refresh has begun with the first member that is stopped, and ends when all are back.
     let restarts = matches!(
@@ -173,6 +177,12 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         next.conditions.retain(|condition| condition.kind != ConditionKind::MembersRefreshed);
     } else {
         condition::set(&mut next.conditions, ConditionKind::MembersRefreshed, false, outdated, now);
+    }
+    for (kind, reason, grade) in health::exceptions(&findings.inputs) {
+        if !reason.is_empty() || next.conditions.iter().any(|condition| condition.kind == kind) {
+            condition::set(&mut next.conditions, kind, reason.is_empty(), reason, now);
+            condition::grade(&mut next.conditions, kind, Some(grade));
+        }
     }
     let grade = health::quota_grade(&next, observed);
     condition::grade(&mut next.conditions, ConditionKind::QuotaLeft, grade);

@@ -91,7 +91,7 @@ impl Refresh {
         let Inputs { status, observed, .. } = *inputs;
         let in_window = inputs.in_window();
         // One that is unwell for another reason lets the others go first.
-        let may_begin = in_window && observed.any_outdated() && observed.all_serve();
+        let may_begin = in_window && inputs.pause().is_none() && observed.any_outdated() && observed.all_serve();
         self.with(|leave, is_free| {
             let is_held = status.refreshing || (may_begin && (*leave == Leave::Held || is_free));
             *leave = if is_held { Leave::Held } else { Leave::None };

@@ -23,6 +23,7 @@ use crate::{
     act::{Subject, act},
     failure::Failure,
     observe::{Memory, observe},
+    operation,
     reading::Reading,
     record::{Findings, record},
     refresh::Refresh,
@@ -202,10 +203,13 @@ impl Reconciler {
                     self.unrecorded.did(&action, &because, &instance.value, &status.value, self.world.clock.now());
                 }
                 self.failed_starts.note(&action, outcome.is_ok(), &status.value, self.world.clock.now());
+                self.failure.note(outcome.as_ref().copied());
+                if outcome.is_ok() {
+                    operation::note(&self.world, &subject, &action).await?;
+                }
                 if matches!(action, Action::EnableAuth | Action::DisableAuth) {
                     self.memory.forget_auth();
                 }
-                self.failure.note(outcome.as_ref().copied());
                 match outcome {
                     Ok(()) if action == Action::Forget => Ok(Turn::Gone),
                     Ok(()) => Ok(Turn::Acted),

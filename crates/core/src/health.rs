@@ -1,10 +1,14 @@
 //! What is true of an instance now: its conditions, each with its evidence.
 
+use jiff::SignedDuration;
+
 use crate::{
-    Status,
+    Status, advisory,
+    clock::is_over,
     condition::{ConditionKind, Severity},
     membership::{self, entry},
     observed::{Health, KeysHash, Observed, ObservedMember, Process},
+    operation::Pause,
     plan::{
         self, Agreement, Inputs, MOST_REPLACEMENTS, agreeing, agreement, edited, is_worthwhile, overlap_end, serves,
     },
@@ -63,6 +67,29 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         certificates(inputs),
         unless(ConditionKind::LeaseRuns, lease(inputs)),
     ]
+}
+
+/// After so long a pause may have been forgotten.
+const LONG_PAUSE: SignedDuration = SignedDuration::from_hours(1);
+
+/// Conditions that an instance has only from the first time that they do not hold: what speaks against each, and how urgent
+/// that is.
+pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 2] {
+    let is_long = inputs.pause().is_some_and(|pause| is_over(pause.since, LONG_PAUSE, inputs.now));
+    let paused = inputs.pause().map(why_paused).unwrap_or_default();
+    let oldest = inputs.status.members.iter().map(|record| &record.run.version).min();
+    let (advised, grade) =
+        advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&inputs.instance.spec.version));
+    [
+        (ConditionKind::Managed, paused, if is_long { Severity::Warning } else { Severity::Info }),
+        (ConditionKind::VersionSupported, advised, grade),
+    ]
+}
+
+/// Since when an instance is paused, and why.
+pub fn why_paused(pause: &Pause) -> Reason {
+    let note = (!pause.note.is_empty()).then(|| Fact::Words { words: pause.note.clone() });
+    Reason::from(Fact::Paused { since: pause.since }).and(note)
 }
 
 /// Why a prepaid instance is to be renewed; nothing where it is paid for, or renews itself.

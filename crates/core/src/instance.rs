@@ -6,7 +6,13 @@ use ipnet::IpNet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{EtcdVersion, InstanceId, task::TaskKind, tuning::Tuning};
+use crate::{
+    EtcdVersion, InstanceId,
+    operation::{Operation, Pause},
+    task::TaskKind,
+    tuning::Tuning,
+    window::OwnWindow,
+};
 
 /// An instance as its owner wants it. Stored as one record, changed only by the API.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -27,6 +33,7 @@ pub struct Instance {
 
 /// What is wanted of an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(clippy::struct_excessive_bools, reason = "each is a switch of its own in the API")]
 pub struct Spec {
     /// Its name for people; not unique.
     pub name: String,
@@ -89,6 +96,18 @@ pub struct Spec {
     /// The networks that reach it by a public address; none where absent.
     #[serde(default)]
     pub internet: Option<Internet>,
+    /// Nothing is done to the instance while this is set.
+    #[serde(default)]
+    pub pause: Option<Pause>,
+    /// The last operation that was asked for.
+    #[serde(default)]
+    pub operation: Option<Operation>,
+    /// Its own maintenance window; the service's where absent.
+    #[serde(default)]
+    pub window: Option<OwnWindow>,
+    /// It is upgraded to new patches of its minor version without a request.
+    #[serde(default)]
+    pub auto_patch: bool,
 }
 
 /// The instance can be reached from the internet, from those networks and from no others.
@@ -354,6 +373,10 @@ impl Spec {
             recovery_asked: 0,
             restore: None,
             internet: None,
+            pause: None,
+            operation: None,
+            window: None,
+            auto_patch: false,
         }
     }
 
@@ -367,21 +390,31 @@ impl Spec {
     /// so does what only grows. A password is given beside any change but that of attributes.
     #[must_use]
     pub fn taken_back(&self, before: Self, kind: TaskKind) -> Self {
-        let now = self.clone();
         Self {
-            name: now.name,
-            description: now.description,
-            charge: now.charge,
-            delete_backups: now.delete_backups,
-            deletion_protection: now.deletion_protection,
-            deleting: now.deleting,
-            upgrades: now.upgrades,
-            credentials: now.credentials,
-            recovery_asked: now.recovery_asked,
-            restore: now.restore,
-            disk_size_gb: now.disk_size_gb.max(before.disk_size_gb),
-            auth: if kind == TaskKind::ModifyAttribute { before.auth } else { now.auth },
-            ..before
+            deleting: self.deleting,
+            upgrades: self.upgrades,
+            credentials: self.credentials,
+            recovery_asked: self.recovery_asked,
+            restore: self.restore.clone(),
+            disk_size_gb: self.disk_size_gb.max(before.disk_size_gb),
+            auth: if kind == TaskKind::ModifyAttribute { before.auth } else { self.auth },
+            ..before.with_attributes_of(self)
+        }
+    }
+
+    /// The same with what `other` has of all that is changed at once and without a task, also beside a change.
+    #[must_use]
+    pub fn with_attributes_of(self, other: &Self) -> Self {
+        Self {
+            name: other.name.clone(),
+            description: other.description.clone(),
+            charge: other.charge.clone(),
+            delete_backups: other.delete_backups,
+            deletion_protection: other.deletion_protection,
+            pause: other.pause.clone(),
+            window: other.window.clone(),
+            auto_patch: other.auto_patch,
+            ..self
         }
     }
 

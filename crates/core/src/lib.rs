@@ -6,6 +6,7 @@
 
 pub mod action;
 pub mod activity;
+pub mod advisory;
 pub mod backup;
 pub mod cancel;
 pub mod certificates;
@@ -23,6 +24,8 @@ pub mod member;
 pub mod membership;
 pub mod network;
 pub mod observed;
+pub mod operation;
+pub mod patching;
 pub mod plan;
 pub mod policies;
 pub mod presence;

@@ -121,3 +121,21 @@ impl MemberSpec {
         if self.start == Start::Forced { self.run.forced_line() } else { self.run.line() }
     }
 }
+
+/// Which lines of a member's log are wanted.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct LogRange {
+    /// Those from this [`LogPage::next`] on; the last ones where absent.
+    pub from: Option<u64>,
+    /// At most so many.
+    pub lines: usize,
+}
+
+/// Lines of a member's log.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct LogPage {
+    /// The oldest first, without their ends.
+    pub lines: Vec<String>,
+    /// Where the lines after these begin.
+    pub next: u64,
+}

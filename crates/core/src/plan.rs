@@ -17,6 +17,7 @@ mod maintenance;
 mod membership;
 mod peer_urls;
 mod recovery;
+mod requested;
 mod restart;
 pub mod restore;
 mod rollback;

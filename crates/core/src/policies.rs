@@ -1,8 +1,10 @@
 //! What the service does by itself, and when, for all instances.
 
-use jiff::SignedDuration;
+use std::sync::Arc;
 
-use crate::{disk::LowWatermark, window::Window};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{advisory::Advisory, disk::LowWatermark, instance::Spec, window::Window};
 
 /// What the service does by itself and what it leaves to a person.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -18,4 +20,16 @@ pub struct Policies {
     pub isolate_expired: bool,
     /// When a disk is nearly full, so that what is kept in quarantine goes earlier.
     pub low_disk: LowWatermark,
+    /// What is known against versions of etcd.
+    pub advisories: Arc<[Advisory]>,
+}
+
+impl Policies {
+    /// Whether upkeep may disturb the clients of an instance now: by its own window, else by the service's.
+    pub fn in_window(&self, spec: &Spec, now: Timestamp) -> bool {
+        match &spec.window {
+            Some(own) => own.contains(now),
+            None => self.window.as_ref().is_some_and(|window| window.contains(now)),
+        }
+    }
 }

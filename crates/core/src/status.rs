@@ -20,6 +20,7 @@ use crate::{
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
     membership::{Identity, Stranger},
+    operation::OperationProgress,
     quarantine::Quarantined,
     recovery::{QuorumState, Recovered},
 };
@@ -108,6 +109,9 @@ pub struct Status {
     /// Its members are being restarted since a new release starts them otherwise.
     #[serde(default)]
     pub refreshing: bool,
+    /// How far the operation is that a person asked for.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub operation: Option<OperationProgress>,
     /// The number of the next event: how many the controller has written.
     #[serde(default)]
     pub next_event: u64,

@@ -3,6 +3,7 @@
 use std::str::FromStr;
 
 use jiff::{Timestamp, civil::Time, tz::TimeZone};
+use serde::{Deserialize, Serialize};
 
 /// A time of each day, in one time zone; it may go over midnight.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -40,6 +41,33 @@ impl Default for Window {
     /// Nightly, from two to five, UTC.
     fn default() -> Self {
         Self { from: Time::constant(2, 0, 0, 0), to: Time::constant(5, 0, 0, 0), zone: TimeZone::UTC }
+    }
+}
+
+/// The window of one instance as its owner wrote it: `02:00-05:00`, in UTC unless a time zone follows after a space.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OwnWindow(String);
+
+impl OwnWindow {
+    /// Checks a window such as `02:00-05:00 Asia/Shanghai`.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let own = Self(text.to_owned());
+        own.window().map(|_| own)
+    }
+
+    /// As it was written.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+
+    /// Whether the moment is in it; never where this machine does not know its time zone.
+    pub fn contains(&self, moment: Timestamp) -> bool {
+        self.window().is_ok_and(|window| window.contains(moment))
+    }
+
+    fn window(&self) -> Result<Window, String> {
+        let (times, zone) = self.0.split_once(' ').unwrap_or((&self.0, "UTC"));
+        Window::parse(times, zone)
     }
 }
 

@@ -7,7 +7,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     certificates::Validity,
     disk::Disk,
-    member::{MemberCertificates, MemberSpec},
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::{MemberData, Process},
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
@@ -55,6 +55,9 @@ pub trait Members: Send + Sync + 'static {
 
     /// Reads what the member's data says of it, without its process: for one that does not answer.
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error>;
+
+    /// Reads what the member's process wrote, whether it runs or not. One that never ran has no lines.
+    async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error>;
 
     /// Moves the member's data to where nothing starts from it, under a name that begins with `label`, and keeps it
     /// there. Where there is no data nothing is done. Refused while its process runs.

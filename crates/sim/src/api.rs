@@ -9,6 +9,7 @@ use cetcd_core::{
     cancel::spec_without,
     instance::{BackupSettings, Internet, Resources, Restore, Security, Spec},
     internet::is_guarded,
+    operation::{Operation, OperationKind},
     reason::Fact,
     task::{TaskKind, TaskState},
 };
@@ -159,6 +160,8 @@ pub enum Change {
     Rotate(u64),
     /// Open to the public, or not.
     Internet(bool),
+    /// Something that is done once: to one member, or to all.
+    Operate(OperationKind, Option<u32>),
 }
 
 /// The password of a generation.
@@ -217,6 +220,11 @@ pub async fn change(world: &World, id: &InstanceId, change: &Change) -> Result<b
             let allowed = vec![IpNet::from(IpAddr::from([10, 0, 0, 0]))];
             instance.spec.internet = open.then_some(Internet { allowed });
             if *open { TaskKind::EnableInternet } else { TaskKind::DisableInternet }
+        }
+        Change::Operate(kind, member) => {
+            instance.spec.operation =
+                Some(Operation { generation: instance.generation + 1, kind: *kind, member: *member });
+            TaskKind::ModifyConfiguration
         }
         Change::Move(subnets) => {
             instance.spec.subnet_ids = subnets.iter().map(|number| SUBNETS[*number].to_owned()).collect();

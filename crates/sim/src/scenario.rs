@@ -11,7 +11,7 @@ use std::{
     },
 };
 
-use cetcd_core::{InstanceId, instance::Security};
+use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
 
 use crate::{
     Fault, Faults, Flaw, Odds, Schedule, Sim, Weather,
@@ -76,7 +76,8 @@ const BOUND: i64 = 10 * 60 * 1000;
 /// The same in steps, for what goes on without time passing.
 const MOST_STEPS: u64 = 200_000;
 
-/// Of so many seeds one has backups, and people who restore them beside all else that goes on.
+/// Of so many seeds one has backups, and people who restore them beside all else that goes on. Another has people who ask
+/// for operations.
 const RESTORES_IN: u64 = 10;
 
 /// New instances are made of snapshots up to this number.
@@ -103,7 +104,8 @@ pub fn run(seed: u64, options: Options) -> Result<Outcome, Box<Failure>> {
     let has_backups = seed.is_multiple_of(RESTORES_IN);
     let schedule = Schedule::new(&sim);
     let schedule = if has_backups { schedule.keeping_backups() } else { schedule };
-    let mut scenario = Scenario { schedule, sim, restores: has_backups, given_up: BTreeSet::new() };
+    let mut scenario =
+        Scenario { schedule, sim, restores: has_backups, operates: seed % RESTORES_IN == 1, given_up: BTreeSet::new() };
     let outcome = scenario.run();
     let mut violations = scenario.sim.violations();
     violations.extend(outcome.err());
@@ -197,6 +199,8 @@ struct Scenario {
     schedule: Schedule,
     /// Whether there are backups, and people who restore them.
     restores: bool,
+    /// Whether people ask for restarts and other operations.
+    operates: bool,
     /// New instances whose owner has given them up.
     given_up: BTreeSet<InstanceId>,
 }
@@ -341,6 +345,7 @@ impl Scenario {
             let Some(id) = state.rng.pick(&all) else { return };
             let size = state.rng.pick(&[1, 1, 3, 3, 3, 5, 7]).unwrap_or(3);
             let change = match state.rng.below(8) {
+                _ if self.operates && state.rng.chance(600) => state.draw_operation(),
                 0 | 1 => Change::Resize(size),
                 2 => Change::Upgrade,
                 6 => Change::Rotate(state.rng.pick(&[0, 5, 60, 3600]).unwrap_or(0)),
@@ -460,6 +465,12 @@ impl Scenario {
 }
 
 impl State {
+    fn draw_operation(&mut self) -> Change {
+        use OperationKind::{CompactHistory, DefragmentMembers, MoveLeader, RestartMembers};
+        let kind = self.rng.pick(&[RestartMembers, RestartMembers, MoveLeader, DefragmentMembers, CompactHistory]);
+        Change::Operate(kind.unwrap_or(RestartMembers), self.rng.pick(&[None, None, Some(0), Some(2)]).flatten())
+    }
+
     /// What a user wants of a new instance.
     fn draw_instance(&mut self) -> Wanted {
         let size = self.rng.pick(&[1, 1, 3, 3, 3, 5]).unwrap_or(3);

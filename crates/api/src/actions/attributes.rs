@@ -4,7 +4,7 @@ use crate::format::Format;
 use crate::structures::{
     ChargePrepaidConfig, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdSecuritySettings, InstanceConfig,
 };
-use crate::values::ChargeType;
+use crate::values::{AutoUpgrade, ChargeType};
 
 action! {
     /// Changes attributes of an instance. What is left out stays as it is.
@@ -108,6 +108,12 @@ action! {
             /// After how long without a heartbeat members elect another leader, in milliseconds: five times
             /// HeartbeatInterval to 50000.
             "ElectionTimeout" election_timeout: Option<u64> => range(50, 50_000), example("1000");
+            /// The time of each day at which upkeep may disturb a little, such as `02:00-05:00 Asia/Shanghai`; in UTC unless a
+            /// time zone follows. Empty for the service's window.
+            "MaintenanceWindow" maintenance_window: Option<String> => length(0, 64), example("02:00-05:00");
+            /// `patch`: the instance is upgraded to the newest installed patch of its minor version, in its maintenance window
+            /// and after a restore test. `off`: only on request.
+            "AutoUpgrade" auto_upgrade: Option<AutoUpgrade> => example("patch");
         }
         response: ModifyEtcdSettingsResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","DiskSize":50}"#,
@@ -150,9 +156,19 @@ action! {
             "AutoCompactionSettings" auto_compaction_settings: Option<EtcdAutoCompactionSettings>;
             /// How clients reach the members.
             "SecuritySettings" security_settings: Option<EtcdSecuritySettings>;
+            /// The desired number of members.
+            "Size" size: u64 => example("3");
+            /// The subnets that members are to be in.
+            "SubnetIds" subnet_ids: Vec<String> => example("[\"subnet-abcd1234\"]");
+            /// The subnet of the endpoint.
+            "ServiceSubnetId" service_subnet_id: String => example("subnet-abcd1234");
+            /// Its own maintenance window; empty where it has the service's.
+            "MaintenanceWindow" maintenance_window: String => example("02:00-05:00");
+            /// Whether it is upgraded without a request: `off` or `patch`.
+            "AutoUpgrade" auto_upgrade: AutoUpgrade => example("off");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Applied":true,"DiskSize":20,"QuotaBytes":8589934592,"CustomDomains":"","CustomIPs":"","MaxRequestBytes":1572864,"MaxTxnOps":128,"SnapshotCount":10000,"HeartbeatInterval":100,"ElectionTimeout":1000,"SecuritySettings":{"Https":true,"ClientCertAuth":true},"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Applied":true,"DiskSize":20,"QuotaBytes":8589934592,"CustomDomains":"","CustomIPs":"","MaxRequestBytes":1572864,"MaxTxnOps":128,"SnapshotCount":10000,"HeartbeatInterval":100,"ElectionTimeout":1000,"SecuritySettings":{"Https":true,"ClientCertAuth":true},"Size":3,"SubnetIds":["subnet-abcd1234"],"ServiceSubnetId":"subnet-abcd1234","MaintenanceWindow":"","AutoUpgrade":"off","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

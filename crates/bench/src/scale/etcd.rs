@@ -13,6 +13,7 @@ use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
     backup::{Contents, Drill, Snapshot},
     member::MemberCertificates,
+    member::{LogPage, LogRange},
     observed::Serving,
     status::MemberRecord,
 };
@@ -194,6 +195,10 @@ impl LiveMembers for Etcd {
 
 #[async_trait]
 impl LiveClusters for Etcd {
+    async fn log(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, String> {
+        Ok(LogPage::default())
+    }
+
     async fn status(&self, _: &Instance, _: &MemberRecord) -> Result<MemberStatus, String> {
         Err("it is simulated".to_owned())
     }

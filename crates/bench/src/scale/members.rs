@@ -17,7 +17,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId, Status,
     backup::{RestoreFindings, RestoreTest},
     internet::PublicAddress,
-    member::{MemberCertificates, MemberSpec},
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     membership::{founded_cluster, founder_id},
     observed::{MemberData, Process},
     presence::Presence,
@@ -210,6 +210,10 @@ impl cetcd_runtime::Members for Members {
 
     async fn examine(&self, _: &InstanceId, _: u32) -> Result<MemberData, Error> {
         Err(Error::Io { doing: "read data that is simulated".to_owned(), source: io::ErrorKind::NotFound.into() })
+    }
+
+    async fn log(&self, _: &InstanceId, _: u32, _: LogRange) -> Result<LogPage, Error> {
+        Ok(LogPage::default())
     }
 
     async fn quarantine(&self, _: &InstanceId, _: u32, _: &str) -> Result<(), Error> {

@@ -46,7 +46,7 @@ impl Collector for Instances {
         let help = "Bytes that can still be written where data, versions and backups are kept";
         gauges(&mut encoder, "cetcd_disk_free_bytes", help, of_each(|disk| disk.room.free))?;
         gauges(&mut encoder, "cetcd_disk_size_bytes", "Size of the same file systems", of_each(|disk| disk.room.size))?;
-        let word = |task: &Task| (task.kind.as_str(), task.state.as_str());
+        let word = |task: &Task| (task.type_name(), task.state.as_str());
         let tasks = self.view.count_tasks(word).into_iter().map(|((kind, state), count)| {
             let labels = [("type", kind.to_owned()), ("state", state.to_owned())];
             (labels, i64::try_from(count).unwrap_or(i64::MAX))

@@ -2,6 +2,7 @@
 
 use std::{collections::BTreeMap, path::PathBuf};
 
+use anyhow::{Context, Result};
 use serde::Deserialize;
 
 /// etcd's binaries.
@@ -29,5 +30,13 @@ impl Default for Etcd {
             sums: BTreeMap::new(),
             search_path: true,
         }
+    }
+}
+
+impl Etcd {
+    /// The folder of versions: the one that is named, else that in the user's cache folder.
+    pub fn dir(&self) -> Result<PathBuf> {
+        let dir = self.versions_dir.clone().or_else(cetcd_etcd::versions::default_versions_dir);
+        dir.context("neither `etcd.versions_dir` nor a home directory is set; set CETCD_ETCD_VERSIONS_DIR")
     }
 }

@@ -53,15 +53,15 @@ conditions! {
     MembersHealthy {
         Warning, alert: "EtcdMemberDown",
         trouble: "a member does not serve" / "有成员未提供服务",
-        advice: "A dead member is restarted, one that lost its data is replaced. Where that does not help, read the member's log under runtime/members in the data directory."
-            / "已退出的成员会自动重启，丢失数据的成员会被替换。若没有恢复，请查看数据目录 runtime/members 下该成员的日志。",
+        advice: "A dead member is restarted, one that lost its data is replaced. Where that does not help, read the member's log: `cetcd logs ID MEMBER`."
+            / "已退出的成员会自动重启，丢失数据的成员会被替换。若没有恢复，请用 `cetcd logs ID MEMBER` 查看该成员的日志。",
     }
     /// More than half of the voters serve.
     Quorum {
         Critical, alert: "EtcdNoLeader",
         trouble: "the cluster has no quorum" / "集群失去法定人数",
-        advice: "Bring back the machines or disks of the members that are down: without more than half of them nothing can be written. Where they are lost for good, ask RecoverEtcdInstance with DryRun what continuing with a survivor would keep, then without; where no member is left, restore a backup into a new instance."
-            / "请恢复故障成员所在的机器或磁盘：提供服务的成员不过半时无法写入。若它们已彻底丢失，可先用 RecoverEtcdInstance 的 DryRun 查看以幸存成员继续会保留什么，再正式执行；若没有成员幸存，请将备份恢复到新实例。",
+        advice: "Bring back the machines or disks of the members that are down: without more than half of them nothing can be written. Where they are lost for good, `cetcd recover ID` (RecoverEtcdInstance with DryRun) says what continuing with a survivor would keep, and `--yes` does it; where no member is left, restore a backup into a new instance."
+            / "请恢复故障成员所在的机器或磁盘：提供服务的成员不过半时无法写入。若它们已彻底丢失，可先用 `cetcd recover ID`（即 RecoverEtcdInstance 的 DryRun）查看以幸存成员继续会保留什么，再加 `--yes` 正式执行；若没有成员幸存，请将备份恢复到新实例。",
     }
     /// The endpoint accepts connections.
     EndpointServing {
@@ -165,8 +165,8 @@ conditions! {
     Fragmentation {
         Info, alert: "EtcdFragmented",
         trouble: "backends hold mostly free pages" / "后端碎片过多",
-        advice: "Members are defragmented one by one in the maintenance window (`maintenance.window`), while all is well."
-            / "在一切正常时，成员会在维护时段（`maintenance.window`）内逐个整理碎片。",
+        advice: "Members are defragmented one by one in the maintenance window (`maintenance.window`), while all is well. `cetcd defrag ID` does it now."
+            / "在一切正常时，成员会在维护时段（`maintenance.window`）内逐个整理碎片。执行 `cetcd defrag ID` 可立即整理。",
     }
     /// The last reconciliation could do what it planned.
     Reconciled {
@@ -200,8 +200,8 @@ conditions! {
     MetricsRead {
         Warning, alert: "EtcdMetricsUnread",
         trouble: "a member's metrics cannot be read" / "无法读取成员指标",
-        advice: "Read the member's log: its client address does not answer."
-            / "该成员的客户端地址没有响应，请查看它的日志。",
+        advice: "The member's client address does not answer. Read its log: `cetcd logs ID MEMBER`."
+            / "该成员的客户端地址没有响应，请用 `cetcd logs ID MEMBER` 查看它的日志。",
     }
     /// The Prometheus that is to watch the instance serves, and reads every member.
     MonitoringServed {
@@ -237,6 +237,20 @@ conditions! {
         trouble: "a backup did not pass its restore test" / "备份未通过验证",
         advice: "Take another snapshot and see whether it restores. Where it does not either, the members' data is damaged: do not upgrade or shrink the cluster, and look for a corruption alarm."
             / "请再创建一个快照并查看能否恢复。若仍不能，说明成员数据已损坏：请勿升级或缩容，并检查是否有 CORRUPT 告警。",
+    }
+    /// The instance is not paused.
+    Managed {
+        Warning, alert: "EtcdPaused",
+        trouble: "it is paused: nothing is healed" / "已暂停托管，不会自动修复",
+        advice: "Members that end stay down, and certificates are not renewed. When the work on it is done: `cetcd resume ID`."
+            / "暂停期间，退出的成员不会重启，证书也不会续期。人工操作结束后请执行 `cetcd resume ID`。",
+    }
+    /// Nothing is known against its version of etcd.
+    VersionSupported {
+        Info, alert: "EtcdVersionUnsupported",
+        trouble: "its version of etcd should be upgraded" / "etcd 版本需要升级",
+        advice: "`cetcd upgrade ID` goes to the newest version that can follow. `cetcd settings ID --auto-upgrade patch` keeps it on the newest patch."
+            / "执行 `cetcd upgrade ID` 可升级到可用的最新版本；`cetcd settings ID --auto-upgrade patch` 可让实例自动升级补丁版本。",
     }
     /// A prepaid instance is paid for longer than a week, or renews itself.
     LeaseRuns {

@@ -8,6 +8,7 @@ use crate::{
     health::why_down,
     instance::RunConfig,
     membership::{self, Identity},
+    operation::{Operation, OperationKind, Pause},
     policies::Policies,
     starts::{End, FailedStarts},
 };
@@ -40,7 +41,18 @@ impl<'a> Inputs<'a> {
 
     /// Whether upkeep may disturb clients a little now.
     pub fn in_window(&self) -> bool {
-        self.policies.window.as_ref().is_some_and(|window| window.contains(self.now))
+        self.policies.in_window(&self.instance.spec, self.now)
+    }
+
+    /// The pause that is in force. It does not keep an instance open whose lease has ended.
+    pub fn pause(&self) -> Option<&'a Pause> {
+        self.instance.spec.pause.as_ref().filter(|_| self.isolated().is_none())
+    }
+
+    /// Whether a person asked for this to be done to the member, and it was not yet.
+    pub(super) fn is_requested(&self, kind: OperationKind, ordinal: u32) -> bool {
+        let operation = Operation::under_way(self.instance, self.status);
+        operation.is_some_and(|operation| operation.kind == kind && operation.awaits(self.status, ordinal))
     }
 
     /// When the lease ended, where no client is let in since.

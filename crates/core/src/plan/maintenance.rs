@@ -1,7 +1,7 @@
 //! Upkeep while all is well: defragmentation in its window, member by member, and what quarantine need not keep.
 
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration};
-use crate::{clock::is_over, quarantine::outlived};
+use crate::{clock::is_over, operation::OperationKind, quarantine::outlived};
 
 /// What can be given back has to be at least so many bytes …
 const WORTHWHILE_BYTES: u64 = 100_000_000;
@@ -26,7 +26,13 @@ pub(super) fn empty_quarantine(inputs: &Inputs<'_>) -> Option<Plan> {
 
 /// The next defragmentation. Everything else is as wanted when this is asked.
 pub(super) fn defragment(inputs: &Inputs<'_>) -> Option<Plan> {
-    let because = |ordinal| Fact::MostlyFreePages { ordinals: vec![ordinal] };
+    let because = |ordinal| {
+        if inputs.is_requested(OperationKind::DefragmentMembers, ordinal) {
+            Fact::Requested
+        } else {
+            Fact::MostlyFreePages { ordinals: vec![ordinal] }
+        }
+    };
     if let Some((record, _)) = next(inputs) {
         return Some(Action::Defragment { ordinal: record.ordinal }.because(because(record.ordinal)));
     }
@@ -45,11 +51,12 @@ pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberRecord, &'a Obs
 fn pending<'a>(inputs: &Inputs<'a>) -> Vec<(&'a MemberRecord, &'a ObservedMember)> {
     let settles = inputs.status.defragmented_at.is_some_and(|at| !is_over(at, SETTLING, inputs.now));
     let serving = inputs.serving();
-    let well = serving.len() == inputs.status.members.len() && inputs.observed.out_of_space.is_empty();
-    if !inputs.in_window() || settles || !well || !inputs.can_spare_one() {
+    if serving.len() < inputs.status.members.len() || !inputs.can_spare_one() {
         return Vec::new();
     }
-    serving.into_iter().filter(|(_, member)| is_worthwhile(member)).collect()
+    let is_time = inputs.in_window() && !settles && inputs.observed.out_of_space.is_empty();
+    let is_requested = |record: &MemberRecord| inputs.is_requested(OperationKind::DefragmentMembers, record.ordinal);
+    serving.into_iter().filter(|(record, member)| is_requested(record) || (is_time && is_worthwhile(member))).collect()
 }
 
 /// Whether a defragmentation gives enough back for what it costs: the member serves no client for 2 to 20 s a GB.

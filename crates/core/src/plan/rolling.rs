@@ -2,7 +2,7 @@
 //! each back and serving before the next.
 
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, restart};
-use crate::{EtcdVersion, instance::RunConfig};
+use crate::{EtcdVersion, instance::RunConfig, operation::OperationKind};
 
 /// A member that ended so many times in a row gets what is desired now.
 const ENDS: u32 = 3;
@@ -65,6 +65,8 @@ fn why(inputs: &Inputs<'_>, record: &MemberRecord, wanted: &Wanted) -> Fact {
     let member = inputs.observed.member(ordinal);
     if member.is_some_and(|member| wanted.differs(record, member)) {
         Fact::RunsWithOtherSettings { ordinal }
+    } else if inputs.is_requested(OperationKind::RestartMembers, ordinal) {
+        Fact::Requested
     } else {
         Fact::StartedByEarlierRelease { ordinals: vec![ordinal] }
     }
@@ -117,9 +119,12 @@ pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecord> {
     if ready { pending.find(|(_, m)| !m.leads()).map(|(record, _)| record) } else { None }
 }
 
-/// Whether a member is to be restarted now: it runs with something else than is desired, or as an earlier release started it.
+/// Whether a member is to be restarted now: it runs with something else than is desired, or as an earlier release started it,
+/// or a person asked for it.
 fn is_pending(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember, wanted: &Wanted) -> bool {
-    wanted.differs(record, member) || (member.outdated && inputs.may_refresh)
+    wanted.differs(record, member)
+        || (member.outdated && inputs.may_refresh)
+        || inputs.is_requested(OperationKind::RestartMembers, record.ordinal)
 }
 
 /// Whether the roll moves a member to a later version. On the way back from one that failed nothing is secured anew.

@@ -2,7 +2,7 @@
 
 use super::{
     Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, endpoint, internet, maintenance, membership,
-    peer_urls, recovery, restart, restore, rollback, rolling, space, unresponsive,
+    peer_urls, recovery, requested, restart, restore, rollback, rolling, space, unresponsive,
 };
 
 /// A rule: what it says is done, unless a rule before it has anything to say.
@@ -65,6 +65,12 @@ pub const RULES: &[Rule] = &[
         "Deletes the instance: its endpoint closes, its members end, then data and records go.",
         "删除实例：先关闭入口，再停止成员，最后删除数据和记录。",
         creation::delete,
+    ),
+    rule(
+        "pause",
+        "Does nothing while a person works on the instance.",
+        "人工操作期间不对实例做任何处理。",
+        requested::pause,
     ),
     // What is replaced is not repaired.
     rule(
@@ -220,8 +226,8 @@ pub const RULES: &[Rule] = &[
     ),
     rule(
         "roll",
-        "Restarts members that run with another version or configuration than is desired, one at a time.",
-        "逐个重启版本或配置与期望不符的成员。",
+        "Restarts members that run with another version or configuration than is desired, or whose restart was asked for, one at a time.",
+        "逐个重启版本或配置与期望不符的成员，以及用户要求重启的成员。",
         rolling::roll,
     ),
     rule(
@@ -267,6 +273,12 @@ pub const RULES: &[Rule] = &[
         |inputs| (!inputs.observed.backup_policy).then(|| Action::CreateBackupPolicy.because(Fact::NoBackupPolicy)),
     ),
     rule("public-address", "Reserves a public address, or releases it.", "预留或释放公网地址。", internet::settle),
+    rule(
+        "operate",
+        "Transfers leadership, defragments or compacts, where a person asked for it.",
+        "按用户的请求转移 Leader、整理碎片或压缩历史版本。",
+        requested::operate,
+    ),
     rule(
         "empty-quarantine",
         "Removes quarantined data once its time is over, or where the disk has little room left.",

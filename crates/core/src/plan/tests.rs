@@ -17,6 +17,7 @@ mod lease;
 mod leaving;
 mod put_back;
 mod recovery;
+mod requested;
 mod rollback;
 mod rules;
 mod space;

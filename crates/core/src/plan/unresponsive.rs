@@ -1,11 +1,14 @@
 //! Members that run and do not serve.
 
 use super::{Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, membership};
-use crate::Status;
+use crate::{Status, operation::OperationKind};
 
 /// How long a member may run without serving while others serve, before it is started again. Long enough to read a
 /// large database and to catch up.
 pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+
+/// The same where a person asked for its restart: more than one observation, and more than an election.
+const REQUESTED_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
 
 /// The longest that it may do so, however often it was started again in vain.
 pub const LONGEST_TIMEOUT: SignedDuration = SignedDuration::from_secs(3600);
@@ -64,6 +67,8 @@ fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord) -> bool) -> Optio
     let record = status.members.iter().find(|record| {
         let silent = observed.member(record.ordinal).is_some_and(|member| is_unresponsive(status, observed, member));
         let enough = timeout_with(observed, record.restarted_unresponsive);
+        let is_requested = inputs.is_requested(OperationKind::RestartMembers, record.ordinal);
+        let enough = if is_requested { REQUESTED_TIMEOUT } else { enough };
         let long = record.unresponsive_since.is_some_and(|since| now.duration_since(since) >= enough);
         // It reads its CAs at its start only: waiting does not help.
         let in_vain = observed.member(record.ordinal).is_some_and(|member| member.trusts_nobody)

@@ -59,6 +59,17 @@ facts! {
     IsolatedSince { at: Timestamp } "clients are not let in since the prepaid period ended at {at}" / "预付费已于 {at} 到期，此后客户端无法连接",
     LeaseEnded { at: Timestamp } "the prepaid period ended at {at}" / "预付费已于 {at} 到期",
 
+    // What a person asked for.
+    Paused { since: Timestamp } "the instance was paused at {since}" / "实例已于 {since} 暂停托管",
+    Requested "a person asked for it" / "用户请求了此操作",
+    NoMemberLeads "no member of the instance is the leader" / "实例中没有成员是 Leader",
+
+    // Versions.
+    VersionEndOfLife { version: EtcdVersion, source: String }
+        "etcd {version} gets no more fixes ({source})" / "etcd {version} 已停止维护（{source}）",
+    VersionKnownBad { version: EtcdVersion, fixed: EtcdVersion, source: String }
+        "etcd {version} has a serious fault that {fixed} fixes ({source})" / "etcd {version} 存在严重缺陷，已在 {fixed} 中修复（{source}）",
+
     // Members.
     NoProcess { ordinal: u32 } "member {ordinal} has no process" / "成员 {ordinal} 没有进程",
     Ended { ordinal: u32, error: String } "member {ordinal} has ended: {error}" / "成员 {ordinal} 已退出：{error}",

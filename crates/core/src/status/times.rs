@@ -56,6 +56,18 @@ impl Status {
         moved
     }
 
+    /// Forgets since when members are unresponsive, strangers are listed and the quorum is lost. What a person does in a pause
+    /// must not count as a fault that has lasted long, once the pause is over.
+    pub fn restart_timeouts(&mut self) {
+        for member in &mut self.members {
+            member.unresponsive_since = None;
+        }
+        self.strangers.clear();
+        if self.quorum.loss().is_some() {
+            self.quorum = crate::recovery::QuorumState::Held;
+        }
+    }
+
     /// The times that something is decided by: how long ago they were.
     fn measured_from(&mut self) -> impl Iterator<Item = &mut Timestamp> {
         let members = self.members.iter_mut().flat_map(|member| {

@@ -121,7 +121,7 @@ fn is_in_force(task: &Task) -> Error {
 
 /// With the way out, where there is one.
 fn cannot(task: &Task) -> Error {
-    let (id, kind) = (&task.id, task.kind.as_str());
+    let (id, kind) = (&task.id, task.type_name());
     let (en, zh) = match task.kind {
         TaskKind::CreateInstance | TaskKind::RestoreRemoteSnapshot => (
             "Where it makes a new instance, DeleteEtcdInstance ends it.",

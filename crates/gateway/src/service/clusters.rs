@@ -4,6 +4,7 @@ use async_trait::async_trait;
 use cetcd_api::{Code, Error};
 use cetcd_core::{
     Instance, InstanceId,
+    member::{LogPage, LogRange},
     status::{MemberPhase, MemberRecord},
 };
 use cetcd_etcd::{
@@ -20,6 +21,9 @@ use super::Service;
 pub trait LiveClusters: Send + Sync + 'static {
     /// What a member says of itself.
     async fn status(&self, instance: &Instance, member: &MemberRecord) -> Result<MemberStatus, String>;
+
+    /// What a member's process wrote.
+    async fn log(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, String>;
 
     /// Whether etcd's authentication is on, by the first of `through` that answers.
     async fn auth_enabled(&self, instance: &Instance, through: &[MemberRecord]) -> Result<bool, String>;

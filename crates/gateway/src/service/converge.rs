@@ -12,7 +12,7 @@ use cetcd_store::{
     records::{self, Record},
 };
 
-use super::{Service, lookup::being_deleted, monitoring::ExtraWrites};
+use super::{Service, lookup::being_deleted, monitoring::ExtraWrites, operations::require_unpaused};
 use crate::Context;
 
 /// A secret that is written with a change of desired state.
@@ -82,6 +82,7 @@ impl Service {
         let mut before = current.value.spec.clone();
         if !only_shown(&current.value.spec, &wanted.spec) {
             self.require_paid(&wanted)?;
+            require_unpaused(&wanted)?;
             let overtakes = overtakes.or(secret.as_ref().map(|_| Overtakes { kind, why: Fact::OvertakenByPassword }));
             let failing = match &overtakes {
                 Some(overtakes) => self.failing_task(&current.value, overtakes.kind).await?,
@@ -122,7 +123,7 @@ impl Service {
     }
 
     /// Refuses to change an instance that lets no client in since its lease has ended: the change could not end.
-    fn require_paid(&self, instance: &Instance) -> Result<(), Error> {
+    pub(super) fn require_paid(&self, instance: &Instance) -> Result<(), Error> {
         let id = &instance.id;
         if self.view.status(id).is_none_or(|status| status.isolated_since.is_none()) {
             return Ok(());
@@ -153,13 +154,5 @@ fn is_password(before: &Spec, after: &Spec) -> bool {
 
 /// Whether two specifications differ at most in what is kept to be shown, or to be known later.
 fn only_shown(before: &Spec, after: &Spec) -> bool {
-    let shown = Spec {
-        name: before.name.clone(),
-        description: before.description.clone(),
-        charge: before.charge.clone(),
-        delete_backups: before.delete_backups,
-        deletion_protection: before.deletion_protection,
-        ..after.clone()
-    };
-    shown == *before
+    after.clone().with_attributes_of(before) == *before
 }

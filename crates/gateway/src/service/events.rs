@@ -106,7 +106,7 @@ fn member(id: &InstanceId, event: &Event) -> String {
 fn of_task(task: &Task) -> Vec<(String, Event)> {
     let event = |kind, at| {
         let event = Event { task: Some(task.id.clone()), ..Event::new(kind, at) };
-        event.detail(task.kind.as_str())
+        event.detail(task.type_name())
     };
     let mut derived = vec![(format!("{}-begun", task.id), event(EventKind::TaskBegun, task.created_at))];
     let ended = match task.state {

@@ -63,7 +63,8 @@ impl Service {
     }
 }
 
-fn as_root(instance: &Instance, now: Timestamp) -> Context {
+/// For what the service asks for by itself.
+pub(super) fn as_root(instance: &Instance, now: Timestamp) -> Context {
     let account: Arc<str> = instance.account.as_str().into();
     Context {
         request_id: Uuid::new_v4(),

@@ -54,7 +54,7 @@ impl Service {
         let Some(task) = task else {
             return if instance.spec.deleting { Err(being_deleted(id)) } else { Ok(()) };
         };
-        let (kind, task) = (task.kind.as_str(), &task.id);
+        let (kind, task) = (task.type_name(), &task.id);
         Err(Error::new(
             Code::OperationDenied,
             format!(

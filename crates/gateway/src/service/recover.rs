@@ -16,6 +16,7 @@ use cetcd_store::{Compare, Txn, records};
 use super::{
     Service,
     lookup::{being_deleted, time},
+    operations::require_unpaused,
 };
 use crate::{Context, Handler};
 
@@ -39,6 +40,7 @@ impl Handler<RecoverEtcdInstance> for Service {
             if instance.spec.deleting {
                 return Err(being_deleted(&instance.id));
             }
+            require_unpaused(&instance)?;
             let status = self.view.status(&instance.id);
             let answer = shown(context, &instance, status.as_deref());
             let observed = status.as_ref().map_or(0, |status| status.observed_generation);

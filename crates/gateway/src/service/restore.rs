@@ -141,6 +141,8 @@ impl Service {
         Ok(Spec {
             name: target.name.clone(),
             description: String::new(),
+            pause: None,
+            operation: None,
             vpc_id,
             service_subnet_id,
             subnet_ids,

@@ -9,13 +9,14 @@ use cetcd_api::{
         ModifyEtcdSettings, ModifyEtcdSettingsRequest, ModifyEtcdSettingsResponse,
     },
     structures::{EtcdAutoCompactionSettings, EtcdRestoreTarget, EtcdSecuritySettings},
-    values::AutoCompactionMode,
+    values::{AutoCompactionMode, AutoUpgrade},
 };
 use cetcd_core::{
     Instance,
     instance::{CompactionMode, Spec},
     task::TaskKind,
     tuning::Tuning,
+    window::OwnWindow,
 };
 
 use super::{Service, lookup::being_deleted, parameters};
@@ -29,9 +30,15 @@ impl Handler<ModifyEtcdSettings> for Service {
         request: ModifyEtcdSettingsRequest,
     ) -> Result<ModifyEtcdSettingsResponse, Error> {
         let settings = Settings::try_from(&request)?;
+        let window = request.maintenance_window.as_deref().map(window).transpose()?;
         let change = |instance: &mut Instance| {
             let before = instance.spec.clone();
             settings.apply(&mut instance.spec)?;
+            if let Some(window) = &window {
+                instance.spec.window.clone_from(window);
+            }
+            instance.spec.auto_patch =
+                request.auto_upgrade.map_or(before.auto_patch, |auto| auto == AutoUpgrade::Patch);
             if instance.spec.disk_size_gb < before.disk_size_gb {
                 return Err(shrinks(before.disk_size_gb));
             }
@@ -74,6 +81,11 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             snapshot_count: tuning.snapshot_count.unwrap_or_default(),
             heartbeat_interval: tuning.heartbeat_interval.unwrap_or_default(),
             election_timeout: tuning.election_timeout.unwrap_or_default(),
+            size: spec.size.into(),
+            subnet_ids: spec.subnet_ids.clone(),
+            service_subnet_id: spec.service_subnet_id.clone(),
+            maintenance_window: spec.window.as_ref().map_or("", OwnWindow::as_str).to_owned(),
+            auto_upgrade: if spec.auto_patch { AutoUpgrade::Patch } else { AutoUpgrade::Off },
             auto_compaction_settings: compaction,
             security_settings: Some(EtcdSecuritySettings {
                 https: Some(run.security.https),
@@ -141,6 +153,19 @@ impl Settings {
             None => Ok(()),
         }
     }
+}
+
+/// An instance's own window; none where the text is empty.
+fn window(text: &str) -> Result<Option<OwnWindow>, Error> {
+    (!text.is_empty()).then(|| OwnWindow::parse(text)).transpose().map_err(|_| {
+        Error::new(
+            Code::InvalidParameterParam,
+            format!(
+                "`{text}` is no `MaintenanceWindow`. Write it as `02:00-05:00`, or as `02:00-05:00 Asia/Shanghai`."
+            ),
+            format!("`MaintenanceWindow` 的值 `{text}` 无效，格式应为 `02:00-05:00` 或 `02:00-05:00 Asia/Shanghai`。"),
+        )
+    })
 }
 
 fn too_short(least: u64) -> Error {

@@ -89,7 +89,7 @@ fn is_callers(context: &Context, task: &Task) -> bool {
 /// What a filter compares.
 fn attribute(filter: &Filter, index: usize) -> Result<fn(&Task) -> &str, Error> {
     match filter.name.as_str() {
-        "taskType" => Ok(|task| task.kind.as_str()),
+        "taskType" => Ok(|task| task.type_name()),
         "resourceId" => Ok(|task| task.instance.as_str()),
         "lifeState" => Ok(|task| task.state.as_str()),
         other => Err(Error::wrong_value(other, format_args!("Filters.{index}.Name"))),
@@ -99,7 +99,7 @@ fn attribute(filter: &Filter, index: usize) -> Result<fn(&Task) -> &str, Error> 
 fn shown(task: &Task) -> EtcdTaskInfo {
     EtcdTaskInfo {
         task_id: task.id.clone(),
-        task_type: task.kind.as_str().to_owned(),
+        task_type: task.type_name().to_owned(),
         resource_id: task.instance.as_str().to_owned(),
         life_state: task.state.as_str().to_owned(),
         created_at: time(task.created_at),

@@ -8,6 +8,8 @@ use std::{
     time::Duration,
 };
 
+use cetcd_core::member::{LogPage, LogRange};
+
 use super::{files::absent_is_fine, member::blocking};
 
 /// How many old files are kept beside the one written to.
@@ -15,6 +17,9 @@ const KEPT: u32 = 3;
 
 /// How much of the end of a file is read to find its last lines.
 const TAIL: u64 = 64 * 1024;
+
+/// How much of a file is read for one page.
+const PAGE: u64 = 1024 * 1024;
 
 /// How often logs are looked at.
 const LOOK_EVERY: Duration = Duration::from_secs(15);
@@ -86,6 +91,28 @@ pub fn tail(log: &Path, lines: usize) -> String {
     all[all.len().saturating_sub(lines)..].join("\n")
 }
 
+/// Whole lines of a log. Where it was rotated since `range.from` was answered, they are from its beginning.
+pub fn page(log: &Path, range: LogRange) -> io::Result<LogPage> {
+    let mut file = match File::open(log) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(LogPage::default()),
+        opened => opened?,
+    };
+    let length = file.metadata()?.len();
+    let start = range.from.map_or(length.saturating_sub(PAGE), |from| if from > length { 0 } else { from });
+    file.seek(SeekFrom::Start(start))?;
+    let mut bytes = Vec::new();
+    file.take(PAGE).read_to_end(&mut bytes)?;
+    // A line that is still being written comes with the next page; one that fills a page comes in parts.
+    let is_whole = |line: &&[u8]| line.ends_with(b"\n") || line.len() as u64 == PAGE;
+    let most = if range.from.is_some() { range.lines } else { usize::MAX };
+    let read: Vec<&[u8]> = bytes.split_inclusive(|byte| *byte == b'\n').filter(is_whole).take(most).collect();
+    let next = start + read.iter().map(|line| line.len() as u64).sum::<u64>();
+    let begins_within_a_line = range.from.is_none() && start > 0;
+    let left_out = read.len().saturating_sub(range.lines).max(begins_within_a_line.into());
+    let lines = read.iter().skip(left_out).map(|line| String::from_utf8_lossy(line).trim_end().to_owned());
+    Ok(LogPage { lines: lines.collect(), next })
+}
+
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
@@ -116,6 +143,22 @@ mod tests {
         rotate(&log, 4).unwrap();
         assert_eq!(fs::read_to_string(&log).unwrap(), "1234");
         assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn a_reader_that_follows_gets_each_line_once_and_whole_also_after_a_rotation() {
+        let dir = tempfile::tempdir().unwrap();
+        let (log, mut from) = (dir.path().join("etcd.log"), None);
+        let mut after = |text: &str| {
+            fs::write(&log, text).unwrap();
+            let page = page(&log, LogRange { from, lines: 2 }).unwrap();
+            from = Some(page.next);
+            page.lines
+        };
+        assert_eq!(after("a\nb\nc\nha"), ["b", "c"]);
+        assert_eq!(after("a\nb\nc\nhalf\nd\ne\n"), ["half", "d"]);
+        assert_eq!(after("a\nb\nc\nhalf\nd\ne\n"), ["e"]);
+        assert_eq!(after("new\n"), ["new"]);
     }
 
     #[test]

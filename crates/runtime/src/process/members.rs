@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use cetcd_core::{
     InstanceId,
     disk::Disk,
-    member::{MemberCertificates, MemberSpec},
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
 };
 use tokio::sync::broadcast;
@@ -181,6 +181,14 @@ impl Members for ProcessMembers {
         let failed = Error::io(format!("read {}", data.display()));
         let launcher = Arc::clone(&self.launcher);
         blocking(move || launcher.examine(&data)).await.map_err(failed)
+    }
+
+    async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
+        let Some(member) = self.members().get(&(instance.clone(), ordinal)).cloned() else {
+            return Ok(LogPage::default());
+        };
+        let failed = Error::io(format!("read {}", member.log().display()));
+        blocking(move || logs::page(member.log(), range)).await.map_err(failed)
     }
 
     async fn quarantine(&self, instance: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {

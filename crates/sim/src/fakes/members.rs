@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::{RestoreFindings, RestoreTest},
-    member::{MemberCertificates, MemberSpec, Start},
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec, Start},
     membership::founder_id,
     observed::{MemberData, Peer, Process},
     presence::Presence,
@@ -151,6 +151,10 @@ impl Members for SimMembers {
             Ok(MemberData { cluster_id, member_id, index, revision: index.cast_signed(), peers })
         };
         self.0.effect(format!("files in the data of {name}"), apply, |_| absent()).await
+    }
+
+    async fn log(&self, _: &InstanceId, _: u32, _: LogRange) -> Result<LogPage, Error> {
+        Ok(LogPage::default())
     }
 
     async fn quarantine(&self, instance: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {

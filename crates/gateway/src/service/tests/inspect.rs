@@ -10,6 +10,7 @@ use cetcd_api::{
     values::StepState,
 };
 
+use cetcd_core::member::{LogPage, LogRange};
 use cetcd_etcd::{
     MemberStatus,
     browse::{FoundKey, KeyPage, KeyRange},
@@ -33,6 +34,10 @@ pub struct Clusters {
 
 #[async_trait]
 impl LiveClusters for Clusters {
+    async fn log(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, String> {
+        Ok(LogPage::default())
+    }
+
     async fn status(&self, _instance: &Instance, member: &MemberRecord) -> Result<MemberStatus, String> {
         let applied = self.applied.lock().unwrap().get(member.ordinal as usize).copied().flatten();
         let applied = applied.ok_or("silent")?;

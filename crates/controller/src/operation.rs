@@ -1,0 +1,21 @@
+//! Recording how far the operation is that a person asked for.
+
+use cetcd_core::{Status, action::Action, operation::Operation};
+use cetcd_store::records::{self, Record};
+
+use crate::{
+    Result, World,
+    act::{Subject, write_status},
+};
+
+/// Records that `action` was done, where it is a part of the operation under way.
+pub(crate) async fn note(world: &World, subject: &Subject<'_>, action: &Action) -> Result<()> {
+    let (instance, before) = (&subject.instance.value, &subject.status.value);
+    let progress = Operation::under_way(instance, before).and_then(|operation| operation.after(before, action));
+    let Some(progress) = progress else { return Ok(()) };
+    // The action may have written the status itself.
+    let status: Option<Record<Status>> = records::get(world.store.as_ref(), &records::status_key(&instance.id)).await?;
+    let Some(status) = status else { return Ok(()) };
+    let next = Status { operation: Some(progress), ..status.value.clone() };
+    write_status(world, &Subject { status: &status, ..*subject }, &next).await
+}

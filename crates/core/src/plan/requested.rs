@@ -1,0 +1,43 @@
+//! What a person asked for: a pause, or an operation that is done once.
+
+use super::{Action, Fact, Inputs, Plan, internet, maintenance};
+use crate::{
+    health::why_paused,
+    operation::{Operation, OperationKind},
+};
+
+/// Does nothing while a person works on the instance. Only a public address that nothing guards any more is closed.
+pub(super) fn pause(inputs: &Inputs<'_>) -> Option<Plan> {
+    let pause = inputs.pause()?;
+    let endpoint = &inputs.observed.endpoint;
+    if endpoint.public.is_some() && internet::route(inputs).is_none() {
+        let close = Action::ServeEndpoint { backends: endpoint.backends.clone(), public: None };
+        return Some(close.because(internet::not_public(inputs.instance, inputs.observed)));
+    }
+    Some(Plan::wait(None, why_paused(pause)))
+}
+
+/// The next step of an operation. Every member serves when this is asked.
+pub(super) fn operate(inputs: &Inputs<'_>) -> Option<Plan> {
+    let operation = Operation::under_way(inputs.instance, inputs.status)?;
+    let has_begun = operation.progress(inputs.status).is_some();
+    match operation.kind {
+        OperationKind::CompactHistory if !has_begun => Some(Action::Compact.because(Fact::Requested)),
+        OperationKind::MoveLeader if !has_begun => move_leader(inputs, operation),
+        OperationKind::DefragmentMembers => {
+            let is_left = inputs.status.members.iter().any(|record| operation.awaits(inputs.status, record.ordinal));
+            is_left.then(|| maintenance::defragment(inputs).unwrap_or_else(|| Plan::wait(None, Fact::NoneCanBeSpared)))
+        }
+        // Restarts are a roll.
+        _ => None,
+    }
+}
+
+fn move_leader(inputs: &Inputs<'_>, operation: &Operation) -> Option<Plan> {
+    let Some((leader, _)) = inputs.serving().into_iter().find(|(_, member)| member.leads()) else {
+        return Some(Plan::wait(None, Fact::NoMemberLeads));
+    };
+    let successor = inputs.successor(leader.ordinal, |record| operation.names(record.ordinal))?;
+    // Where the named member leads already, the successor is another.
+    operation.after(inputs.status, &successor).map(|_| successor.because(Fact::Requested))
+}

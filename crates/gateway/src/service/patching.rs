@@ -1,0 +1,76 @@
+//! Upgrades to new patches that no person asks for. They are requests like any other, made as the account's root user.
+
+use cetcd_api::{
+    Error,
+    actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, UpgradeEtcdInstance, UpgradeEtcdInstanceRequest},
+};
+use cetcd_core::{
+    Instance,
+    patching::{self, Patch},
+    policies::Policies,
+    task::{TaskKind, TaskState},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{Service, expiry::as_root};
+use crate::Handler;
+
+/// An instance whose upgrade failed or was cancelled is left alone for so long.
+const AFTER_FAILURE: SignedDuration = SignedDuration::from_hours(24);
+
+impl Service {
+    /// Begins what is due, so that at most `at_once` such instances are being upgraded. What fails is tried again at the next
+    /// call.
+    pub async fn patch(&self, policies: &Policies, at_once: usize, now: Timestamp) {
+        let records = |id| Some((self.view.instance(&id)?.value, self.view.status(&id)?));
+        let all: Vec<_> =
+            self.view.instance_ids().into_iter().filter_map(records).filter(|(one, _)| one.spec.auto_patch).collect();
+        if all.is_empty() {
+            return;
+        }
+        let mut candidates = self.versions.installed();
+        // A version that one instance did not take is tried on no other.
+        for failed in all.iter().filter_map(|(instance, status)| status.abandoned(&instance.spec)) {
+            candidates.retain(|version| *version != failed.version);
+        }
+        let upgrades = |instance: &Instance| {
+            self.view.tasks_about(&instance.id).into_iter().filter(|task| task.kind == TaskKind::UpgradeInstance)
+        };
+        let mut under_way = all.iter().filter(|(instance, _)| upgrades(instance).any(|task| task.is_open())).count();
+        for (instance, status) in &all {
+            if under_way >= at_once {
+                return;
+            }
+            if upgrades(instance)
+                .any(|task| task.state == TaskState::Failed && now.duration_since(task.updated_at) < AFTER_FAILURE)
+            {
+                continue;
+            }
+            let snapshots = self.view.snapshots_of(&instance.id);
+            let snapshots: Vec<_> = snapshots.iter().map(AsRef::as_ref).collect();
+            let Some(patch) = patching::next(instance, status, &snapshots, &candidates, policies, now) else {
+                continue;
+            };
+            match self.begin_patch(instance, &patch, now).await {
+                Ok(()) => under_way += 1,
+                Err(error) => tracing::warn!(instance = %instance.id, %error, "an automatic upgrade cannot begin"),
+            }
+        }
+    }
+
+    async fn begin_patch(&self, instance: &Instance, patch: &Patch, now: Timestamp) -> Result<(), Error> {
+        let (instance_id, context) = (instance.id.to_string(), as_root(instance, now));
+        match patch {
+            Patch::TakeSnapshot => {
+                let snapshot_name = format!("before-patch-{}", now.strftime("%Y%m%d-%H%M%S"));
+                let request = CreateEtcdSnapshotRequest { instance_id, snapshot_name, user: None, password: None };
+                Handler::<CreateEtcdSnapshot>::handle(self, &context, request).await.map(drop)
+            }
+            Patch::Upgrade(version) => {
+                tracing::info!(instance = instance_id, %version, "the instance is upgraded, since its AutoUpgrade is patch");
+                let request = UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string() };
+                Handler::<UpgradeEtcdInstance>::handle(self, &context, request).await.map(drop)
+            }
+        }
+    }
+}
