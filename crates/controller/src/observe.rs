@@ -41,6 +41,8 @@ pub(crate) struct Memory {
     pub certificates: Option<Arc<Certificates>>,
     /// The revision of root's passwords that the admin was told of.
     known_passwords: Option<u64>,
+    /// A member did not let the control plane in at the last observation.
+    pub was_refused: bool,
     /// What was last seen of auth.
     auth: Option<SeenAuth>,
     /// Whose data members have, by their disks.
@@ -165,7 +167,8 @@ async fn look_at_runtime(world: &World, instance: &Instance, memory: &mut Memory
 /// Tells the admin root's passwords, where there are any that it was not told yet: before anything is asked that may
 /// take them. They are told even where the certificate is enough, which the members decide.
 async fn pass_passwords(world: &World, instance: &Instance, memory: &mut Memory) -> Result<()> {
-    if instance.spec.auth.password_generation == 0 {
+    // The desired state may name no password though root has one that is stored: its task was cancelled.
+    if instance.spec.auth.password_generation == 0 && !memory.was_refused {
         return Ok(());
     }
     let id = &instance.id;

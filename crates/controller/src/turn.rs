@@ -135,6 +135,7 @@ impl Reconciler {
         let mut absences = mem::take(&mut self.absences);
         let mut observed =
             observe(&self.world, &self.reading, &instance.value, &status.value, &mut self.memory).await?;
+        self.memory.was_refused = observed.refused.is_some();
         let confirms = self.world.confirms_loss;
         let is_unconfirmed = confirms && absences.confirm(&mut observed, &status.value, began, self.world.clock.now());
         self.absences = absences;

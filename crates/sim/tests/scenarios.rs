@@ -21,6 +21,12 @@ fn nothing_goes_wrong_in_a_thousand_scenarios() {
 }
 
 #[test]
+fn the_password_of_a_cancelled_task_still_lets_the_next_control_plane_in() {
+    let trace = scenario::run(66605, Options { trace: true, ..Options::default() }).unwrap().trace.join("\n");
+    assert!(trace.contains("is turned on by hand") && trace.contains("is cancelled"), "the seed is another story now");
+}
+
+#[test]
 fn the_same_seed_is_the_same_story() {
     let options = Options { trace: true, ..Options::default() };
     for seed in [1, 7, 1234, u64::MAX] {
