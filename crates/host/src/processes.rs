@@ -11,7 +11,8 @@ mod linux {
     use std::{
         collections::BTreeSet,
         ffi::{OsStr, OsString},
-        fs, io,
+        fs,
+        io::{self, BufRead, BufReader},
         net::Ipv4Addr,
         os::unix::ffi::OsStrExt,
         path::{Path, PathBuf},
@@ -145,19 +146,26 @@ mod linux {
     /// there can be missing from a single look.
     pub fn listens(pid: i32) -> io::Result<bool> {
         let process = PathBuf::from(format!("/proc/{pid}"));
-        let mut listening: BTreeSet<String> = listeners_of(&fs::read_to_string(process.join("net/tcp"))?).collect();
-        // Not there where the machine has no IPv6.
-        listening.extend(fs::read_to_string(process.join("net/tcp6")).iter().flat_map(|table| listeners_of(table)));
-        Ok(fs::read_dir(process.join("fd"))?.flatten().filter_map(|file| fs::read_link(file.path()).ok()).any(|file| {
-            let socket = file.to_str().and_then(|file| file.strip_prefix("socket:[")?.strip_suffix(']'));
-            socket.is_some_and(|inode| listening.contains(inode))
-        }))
+        let files = fs::read_dir(process.join("fd"))?.flatten().filter_map(|file| fs::read_link(file.path()).ok());
+        let sockets: BTreeSet<String> = files
+            .filter_map(|file| Some(file.to_str()?.strip_prefix("socket:[")?.strip_suffix(']')?.to_owned()))
+            .collect();
+        let listed = |table| any_listens(BufReader::new(fs::File::open(process.join(table))?), &sockets);
+        // The second is not there where the machine has no IPv6.
+        Ok(listed("net/tcp")? || listed("net/tcp6").unwrap_or(false))
     }
 
-    /// The inodes of the sockets that listen.
-    fn listeners_of(table: &str) -> impl Iterator<Item = String> {
-        let lines = table.lines().skip(1).map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
-        lines.filter(|fields| fields.get(3) == Some(&LISTENING)).filter_map(|f| f.get(9).map(|&inode| inode.to_owned()))
+    /// Whether `table` has one of the inodes `sockets` as listening. It is read no further than that: listeners come first, then
+    /// every connection of the host, and the clients of a member that is being stopped wait for this answer.
+    fn any_listens(table: impl BufRead, sockets: &BTreeSet<String>) -> io::Result<bool> {
+        for line in table.lines() {
+            let line = line?;
+            let mut fields = line.split_ascii_whitespace();
+            if fields.nth(3) == Some(LISTENING) && fields.nth(5).is_some_and(|inode| sockets.contains(inode)) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
     }
 
     /// The B of every 127.B.0.0/16 in which something listens.
@@ -185,6 +193,17 @@ mod linux {
         use super::*;
 
         const MARKER: &str = "CETCD_HOST_TEST";
+
+        #[test]
+        fn the_connections_of_the_host_are_not_read_to_find_a_listener() {
+            let listener = "0: 0100007F:094B 00000000:0000 0A 0:0 00:0 0 0 0 41 1\n";
+            let connection = "1: 0100007F:094B 0100007F:A000 01 0:0 00:0 0 0 0 42 1\n";
+            let table = format!("{listener}{connection}");
+            let mut unread = table.as_bytes();
+            assert!(any_listens(&mut unread, &BTreeSet::from(["41".to_owned()])).unwrap());
+            assert_eq!(unread, connection.as_bytes());
+            assert!(!any_listens(table.as_bytes(), &BTreeSet::from(["42".to_owned()])).unwrap());
+        }
 
         #[test]
         fn the_start_time_is_read_past_a_name_with_brackets() {
