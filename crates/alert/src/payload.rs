@@ -25,6 +25,7 @@ pub(crate) fn body(alert: &Alert, ended: Option<Timestamp>, url: &str) -> Value 
         "advice": alert.kind.advice()[0],
         "description": alert.reason,
         "name": alert.name,
+        "runbook": format!("docs/runbooks.md#{}", alert.kind.as_str().to_ascii_lowercase()),
         "summary": format!("{}: {}", alert.instance, alert.kind.trouble()[0]),
     });
     let page = format!("{url}/instances/{}", alert.instance);

@@ -2,6 +2,7 @@
 
 mod advisories;
 mod audit_copy;
+mod bundle;
 mod cli;
 mod copies;
 mod disks;
@@ -21,16 +22,19 @@ mod watching;
 
 use std::process::ExitCode;
 
-use clap::Parser;
+/// Requests make many small allocations, and a start reads the whole store once: this allocator is quicker at the first, and
+/// gives the memory of the second back.
+#[global_allocator]
+static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 fn main() -> ExitCode {
-    let arguments = cli::Arguments::parse();
+    let arguments = cli::parse();
     match cli::run(arguments) {
         Ok(code) => code,
         Err(error) if error.is::<cli::output::NoReader>() => ExitCode::SUCCESS,
         Err(error) => {
             cli::output::note(format_args!("cetcd: {error:#}"));
-            ExitCode::from(cli::exit_code(&error))
+            cli::Exit::of(&error).into()
         }
     }
 }

@@ -140,7 +140,10 @@ impl Meter {
     /// Records what has changed, has ended, or was not recorded for an hour.
     async fn count(&self, counted: &mut HashMap<InstanceId, Counted>, now: Timestamp) -> cetcd_store::Result<()> {
         for id in self.view.instance_ids() {
-            let Some((holder, held)) = self.held(&id).filter(|_| !counted.contains_key(&id)) else { continue };
+            if counted.contains_key(&id) {
+                continue;
+            }
+            let Some((holder, held)) = self.held(&id) else { continue };
             let since = self.view.instance(&id).map_or(now, |instance| instance.value.created_at.min(now));
             counted.insert(id, Counted { holder, held, since });
         }

@@ -108,6 +108,13 @@ macro_rules! kinds {
             /// Every kind.
             pub const ALL: &'static [Self] = &[$(Self::$kind),+];
 
+            /// What it means, for the reference.
+            pub fn meaning(self) -> &'static str {
+                match self {
+                    $(Self::$kind => concat!($($doc),+).trim(),)+
+                }
+            }
+
             /// The API's word.
             pub fn as_str(self) -> &'static str {
                 match self {
@@ -121,15 +128,15 @@ macro_rules! kinds {
 kinds! {
     /// A change was accepted.
     TaskBegun,
-    /// It has come about.
+    /// A change is done.
     TaskDone,
-    /// It has not, and is not tried any more.
+    /// A change has failed, and is not tried any more.
     TaskFailed,
     /// The instance's status word is another.
     StatusChanged,
-    /// Something that should be so is not.
+    /// A condition does not hold.
     ConditionRaised,
-    /// It is so again.
+    /// A condition holds again.
     ConditionCleared,
     /// A member serves.
     MemberServing,
@@ -141,7 +148,7 @@ kinds! {
     MemberEnded,
     /// A member was stopped to be started with something else.
     MemberRolled,
-    /// The same with another version.
+    /// A member was stopped to be started with another version.
     MemberUpgraded,
     /// A member was added to the cluster.
     MemberAdded,
@@ -153,15 +160,15 @@ kinds! {
     MemberRemoved,
     /// The peer URL of a member was put right in the cluster's list.
     PeerUrlPutBack,
-    /// The data of a member was quarantined, so that it joins anew.
+    /// The data of a member was quarantined, so that it joins again.
     MemberReplaced,
     /// Data was removed from quarantine.
     QuarantineFreed,
     /// The first members were started.
     ClusterStarted,
-    /// They are a cluster.
+    /// The first members are a cluster.
     ClusterFormed,
-    /// The lead was handed to another member.
+    /// Leadership was transferred to another member.
     LeaderMoved,
     /// Another member leads.
     LeaderChanged,
@@ -185,7 +192,7 @@ kinds! {
     Compacted,
     /// A backend was defragmented.
     Defragmented,
-    /// An alarm of etcd's was taken back.
+    /// An alarm of etcd's was disarmed.
     AlarmDisarmed,
     /// A snapshot is stored.
     BackupTaken,
@@ -195,7 +202,7 @@ kinds! {
     BackupRemoved,
     /// The storage refused to remove a snapshot.
     BackupKept,
-    /// A snapshot was restored for proof.
+    /// A snapshot passed its restore test.
     DrillPassed,
     /// A snapshot does not restore.
     DrillFailed,

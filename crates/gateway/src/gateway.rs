@@ -4,10 +4,10 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cetcd_api::{ActionInfo, Code, Error as ApiError, Language, SERVICE, limits};
+use cetcd_api::{ActionInfo, Class, Code, Error as ApiError, Language, SERVICE, limits};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_signature::KeyCache;
 use futures::FutureExt;
@@ -34,6 +34,9 @@ use crate::response::response;
 use crate::service::Discovery;
 use crate::sign_in::SignIn;
 use crate::{Access, Context, Error, EventStreams};
+
+/// A request that takes longer is always logged.
+const SLOW: Duration = Duration::from_secs(1);
 
 /// The gateway in front of a service: checks, decodes, dispatches, answers, records. Clones are the same gateway.
 pub struct Gateway<S> {
@@ -83,6 +86,8 @@ struct Trail {
     region: Option<Arc<str>>,
     pair: Option<Arc<KeyPair>>,
     close: bool,
+    /// It changes nothing and shows no secret.
+    is_plain_read: bool,
 }
 
 impl<S: Dispatch> Gateway<S> {
@@ -181,8 +186,14 @@ impl<S: Dispatch> Gateway<S> {
         let started = Instant::now();
         let _in_flight = Held::new(&self.inner.metrics.in_flight);
         let request_id = uuid::Builder::from_random_bytes(rand::random()).into_uuid();
-        let mut trail =
-            Trail { language: Language::default(), action: UNKNOWN_ACTION, region: None, pair: None, close: false };
+        let mut trail = Trail {
+            language: Language::default(),
+            action: UNKNOWN_ACTION,
+            region: None,
+            pair: None,
+            close: false,
+            is_plain_read: false,
+        };
         let result = self.process(parts, received, source_ip, request_id, &mut trail).await;
         let result = result.and_then(|body| {
             if body.len() > limits::RESPONSE_BYTES {
@@ -201,16 +212,27 @@ impl<S: Dispatch> Gateway<S> {
         };
         let elapsed = started.elapsed();
         self.inner.metrics.answered(trail.action, code, elapsed);
-        tracing::info!(
-            target: "cetcd::request",
-            %request_id,
-            action = trail.action,
-            region = trail.region.as_deref().unwrap_or_default(),
-            account = trail.pair.as_ref().map_or("", |pair| &pair.account),
-            code,
-            us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX),
-            %source_ip,
-        );
+        // A level has to be a constant.
+        macro_rules! log {
+            ($level:ident) => {
+                tracing::$level!(
+                    target: "cetcd::request",
+                    %request_id,
+                    action = trail.action,
+                    region = trail.region.as_deref().unwrap_or_default(),
+                    account = trail.pair.as_ref().map_or("", |pair| &pair.account),
+                    code,
+                    us = u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX),
+                    %source_ip,
+                )
+            };
+        }
+        // Consoles and SDKs poll: their reads would bury everything else.
+        if trail.is_plain_read && code == OK && elapsed < SLOW {
+            log!(debug);
+        } else {
+            log!(info);
+        }
         let close = trail.close && parts.version <= Version::HTTP_11;
         response(body, &parts.headers, close)
     }
@@ -258,6 +280,7 @@ impl<S: Dispatch> Gateway<S> {
             .filter(|action| action.product == product)
             .ok_or_else(|| ApiError::invalid_action(&common.action, product.name(), product.version()))?;
         trail.action = action.name;
+        trail.is_plain_read = !action.changes && action.class == Class::Read;
         if inner.options.offline_actions.iter().any(|offline| offline == action.name) {
             return Err(offline(action));
         }

@@ -96,6 +96,11 @@ impl History {
         self.last.as_ref().map(|(at, _)| *at)
     }
 
+    /// A metric as it was last read.
+    pub fn last(&self, metric: Metric) -> Option<f64> {
+        self.samples.back()?.value(metric)
+    }
+
     /// A metric between two seconds, both included.
     pub fn points(&self, metric: Metric, from: i64, to: i64) -> impl Iterator<Item = Point> {
         let within = self.samples.iter().filter(move |sample| (from..=to).contains(&sample.second.into()));

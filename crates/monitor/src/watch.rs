@@ -194,6 +194,19 @@ impl Monitor {
         .collect()
     }
 
+    /// The largest database among an instance's members, as they were last read.
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a size is a whole number")]
+    pub fn database_bytes(&self, id: &InstanceId) -> Option<u64> {
+        let watched = self.watched();
+        watched
+            .get(id)?
+            .members
+            .values()
+            .filter_map(|history| history.last(Metric::DatabaseSize))
+            .map(|size| size as u64)
+            .max()
+    }
+
     /// What is true of an instance as far as its metrics tell; nothing before it was watched.
     pub fn conditions(&self, id: &InstanceId) -> Vec<Condition> {
         self.watched().get(id).map(|instance| instance.conditions.clone()).unwrap_or_default()

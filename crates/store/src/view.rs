@@ -135,10 +135,11 @@ impl View {
     async fn reload(&self, store: &Arc<dyn Store>) -> Result<crate::Watch> {
         let all = store.range("/").await?;
         let mut tables = Tables::default();
-        for entry in &all.entries {
-            tables.put(entry);
+        // Each is dropped once it is read, so that the store is not in memory twice.
+        for entry in all.entries {
+            tables.put(&entry);
         }
-        // Every key is followed, not only those that are shown: whoever waits for the last revision of the store would
+        // Every key is followed, not only those that are shown: a reader that waits for the last revision of the store would
         // wait for ever where that was about an account.
         let watch = store.watch("", all.revision + 1).await?;
         *self.tables.write().unwrap_or_else(std::sync::PoisonError::into_inner) = tables;

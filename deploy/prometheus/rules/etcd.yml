@@ -43,6 +43,7 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of {{ $labels.instance }} is not read."
           description: "A dead member is restarted by itself. Where this lasts, `cetcd get {{ $labels.instance }}` says why."
+          runbook: "docs/runbooks.md#etcdmemberdown"
       - alert: EtcdQuorumLost
         expr: etcd:members_up:ratio <= 0.5
         for: 1m
@@ -50,6 +51,7 @@ groups:
         annotations:
           summary: "Not more than half of the members of {{ $labels.instance }} are read: nothing can be written."
           description: "Bring their machines or disks back, or ask RecoverEtcdInstance with DryRun what going on would keep."
+          runbook: "docs/runbooks.md#etcdquorumlost"
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{job="etcd"} == 0
         for: 1m
@@ -57,6 +59,7 @@ groups:
         annotations:
           summary: "Member {{ $labels.member }} of {{ $labels.instance }} knows no leader."
           description: "It serves no client. Look at the network between the members and at the others' state."
+          runbook: "docs/runbooks.md#etcdnoleader"
       - alert: EtcdLeaderFlaps
         expr: etcd:leader_changes:increase1h > 3
         for: 5m
@@ -64,6 +67,7 @@ groups:
         annotations:
           summary: "The leader of {{ $labels.instance }} changed {{ $value | humanize }} times in an hour."
           description: "Elections follow from slow disks, a busy processor or a broken network. A change that was asked for moves the leader too."
+          runbook: "docs/runbooks.md#etcdleaderflaps"
       - alert: EtcdQuotaAt65
         expr: etcd:quota_used:ratio >= 0.65
         for: 5m
@@ -71,6 +75,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its backend quota."
           description: "Delete keys and let automatic compaction run."
+          runbook: "docs/runbooks.md#etcdquotaat65"
       - alert: EtcdQuotaAt75
         expr: etcd:quota_used:ratio >= 0.75
         for: 5m
@@ -78,6 +83,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its backend quota."
           description: "Delete keys and let automatic compaction run; a larger DiskSize means a larger quota."
+          runbook: "docs/runbooks.md#etcdquotaat75"
       - alert: EtcdQuotaAt85
         expr: etcd:quota_used:ratio >= 0.85
         for: 1m
@@ -85,6 +91,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its backend quota."
           description: "At the whole of it nothing can be written. Delete keys now."
+          runbook: "docs/runbooks.md#etcdquotaat85"
       - alert: EtcdSlowFsync
         expr: etcd:wal_fsync_seconds:p99 > 0.5
         for: 10m
@@ -92,6 +99,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} takes {{ $value | humanizeDuration }} to write its log to the disk."
           description: "etcd wants 10 ms at the 99th percentile. Give it a faster disk, or move what else writes to it."
+          runbook: "docs/runbooks.md#etcdslowfsync"
       - alert: EtcdSlowCommit
         expr: etcd:backend_commit_seconds:p99 > 0.25
         for: 10m
@@ -99,6 +107,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} takes {{ $value | humanizeDuration }} to commit its database."
           description: "etcd wants 25 ms at the 99th percentile. Give it a faster disk, or move what else writes to it."
+          runbook: "docs/runbooks.md#etcdslowcommit"
       - alert: EtcdPeersFar
         expr: etcd:peer_round_trip_seconds:p99 > 0.15
         for: 10m
@@ -106,6 +115,7 @@ groups:
         annotations:
           summary: "{{ $labels.member }} reaches its peers in {{ $value | humanizeDuration }}."
           description: "Look for a busy or broken network, or a busy processor, between the members."
+          runbook: "docs/runbooks.md#etcdpeersfar"
       - alert: EtcdFragmented
         expr: etcd:reclaimable:bytes * (etcd:reclaimable:ratio >= bool 0.45) > 100000000
         for: 26h
@@ -113,3 +123,4 @@ groups:
         annotations:
           summary: "{{ $labels.member }} holds {{ $value | humanize1024 }}B of free pages."
           description: "Members are defragmented in the maintenance window (`maintenance.window`), while all is well; it passed without that."
+          runbook: "docs/runbooks.md#etcdfragmented"

@@ -1,5 +1,6 @@
 """The command line, as a person types it."""
 
+import contextlib
 import json
 import os
 import subprocess
@@ -7,11 +8,27 @@ import subprocess
 from support.server import BINARY, VERSIONS
 
 
+def environment_of(server, **more):
+    """That of a person on the server's host. A variable that is None is unset."""
+    clean = {key: value for key, value in os.environ.items() if not key.startswith(("CETCD_", "TENCENTCLOUD_"))}
+    own = {"CETCD_DATA_DIR": str(server.data_dir), "CETCD_ETCD_VERSIONS_DIR": str(VERSIONS), "XDG_CONFIG_HOME": str(server.home / "config")}
+    return {key: value for key, value in {**clean, **own, **more}.items() if value is not None}
+
+
+@contextlib.contextmanager
+def following(server, *arguments):
+    """The lines of a command that continues until it is ended."""
+    with subprocess.Popen([str(BINARY), *arguments], stdout=subprocess.PIPE, text=True, env=environment_of(server)) as process:
+        try:
+            yield process.stdout
+        finally:
+            process.kill()
+
+
 def cetcd(server, *arguments, code=0, stdin="", **environment):
     """Runs the command; answers with what it printed on stdout, decoded where that was asked for."""
-    clean = {key: value for key, value in os.environ.items() if not key.startswith(("CETCD_", "TENCENTCLOUD_"))}
     done = subprocess.run([str(BINARY), *arguments], capture_output=True, text=True, timeout=120, check=False, cwd=server.home, input=stdin,
-                          env={**clean, "CETCD_DATA_DIR": str(server.data_dir), "CETCD_ETCD_VERSIONS_DIR": str(VERSIONS), **environment})
+                          env=environment_of(server, **environment))
     assert done.returncode == code, f"cetcd {' '.join(arguments)} ended with {done.returncode}: {done.stdout}{done.stderr}"
     if code:
         return done.stderr

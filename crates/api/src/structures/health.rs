@@ -59,6 +59,10 @@ structure! {
         "Severity" severity: String => example("warning");
         /// What the worst is, in a few words and in the request's language; empty where nothing is wrong.
         "Trouble" trouble: String => example("a member does not serve");
+        /// When its newest good backup was taken: RFC 3339, UTC; null where it has none.
+        "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
+        /// Bytes of its largest database, as last read; null where that is not known.
+        "DatabaseSize" database_size: Option<u64> => example("20480");
     }
 }
 

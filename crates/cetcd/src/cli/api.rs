@@ -44,7 +44,7 @@ pub fn run(global: &Global, api: Api) -> Result<()> {
         Api::Actions { service } => actions(service, global.output),
         Api::Schema { service } => match global.output {
             Format::Yaml => print_data(Format::Yaml, &cetcd_api::schema(service)),
-            Format::Table | Format::Json => print_data(Format::Json, &cetcd_api::schema(service)),
+            Format::Table | Format::Json | Format::Name => print_data(Format::Json, &cetcd_api::schema(service)),
         },
         Api::Call { action, json } => call(global, &action, &json),
     }

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{
     client::Client,
     create::offered_versions,
-    output::{say, tell, text},
+    output::{Format, say, set_outcome, tell, text},
 };
 
 /// Changes the number of members.
@@ -45,6 +45,13 @@ pub struct Wait {
     /// Stop waiting after so many seconds; the change goes on
     #[arg(long, default_value_t = 600)]
     timeout: u64,
+}
+
+impl Wait {
+    /// For the end, at most so many seconds.
+    pub fn at_most(timeout: u64) -> Self {
+        Self { no_wait: false, timeout }
+    }
 }
 
 /// Between two looks: under the service's limit of 20 requests a second.
@@ -105,14 +112,15 @@ impl Before {
     }
 }
 
-fn tasks(client: &Client, id: &str) -> Result<Vec<Value>> {
+/// The tasks of an instance, the newest first.
+pub fn tasks(client: &Client, id: &str) -> Result<Vec<Value>> {
     let filters = json!([{ "Name": "resourceId", "Values": [id] }]);
     let answer = client.call("DescribeEtcdTasks", &json!({ "Filters": filters }))?;
     Ok(answer["Tasks"].as_array().cloned().unwrap_or_default())
 }
 
 /// What went wrong in a task's last try, with the step in which it did; empty where nothing does.
-fn trouble(client: &Client, task: &Value) -> Result<String> {
+pub fn trouble(client: &Client, task: &Value) -> Result<String> {
     let answer = client.call("DescribeEtcdTaskSteps", &json!({ "TaskID": task["TaskID"] }))?;
     let steps = answer["Steps"].as_array().cloned().unwrap_or_default();
     let failed = steps.iter().rfind(|step| !text(&step["FailedMsg"]).is_empty());
@@ -182,8 +190,10 @@ fn outcome(client: &Client, id: &str, ended: &[Value], took: Duration) -> Result
             took.as_secs_f64()
         );
     }
+    let instance = client.names().get(id).map_or(id, String::as_str).to_owned();
+    set_outcome(json!({ "InstanceId": instance, "Tasks": ended }));
     if ended.is_empty() {
-        tell!("{id}: nothing had to be changed");
+        tell!("{id}: it is as desired; no member had to be changed");
     } else {
         tell!("{id}: done after {:.1} s", took.as_secs_f64());
     }
@@ -201,7 +211,7 @@ pub struct Renew {
 }
 
 /// Renews the lease, and prints until when it is.
-pub fn renew(client: &Client, renew: &Renew) -> Result<()> {
+pub fn renew(client: &Client, renew: &Renew, format: Format) -> Result<()> {
     let answer = client.call("RenewEtcdInstance", &json!({ "InstanceId": renew.id, "Period": renew.months }))?;
-    say!("paid for until {}", text(&answer["ExpiresAt"]))
+    if format == Format::Table { say!("paid for until {}", text(&answer["ExpiresAt"])) } else { Ok(()) }
 }

@@ -1,24 +1,28 @@
 //! A client of the API like any other: it signs with TC3 and speaks JSON.
 
 use std::{
-    collections::{BTreeMap, HashMap},
+    collections::HashMap,
     fs,
     path::Path,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use cetcd_api::{ActionInfo, Code, DRY_RUN, Product};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_signature::tc3::{Sign, sign};
-use cetcd_store::state::CREDENTIALS_FILE;
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::Value;
 use ureq::tls::{Certificate, PemItem, RootCerts, TlsConfig, TlsProvider, parse_pem};
 
-use super::{Global, names};
-use crate::serve::ADDRESS_FILE;
+use super::{
+    Global, confirm, context, names,
+    output::{items, set_outcome},
+};
 
 /// Why a call did not succeed.
 #[derive(Debug, thiserror::Error)]
@@ -59,6 +63,10 @@ pub struct Client {
     token: Option<SecretString>,
     /// Changes are only checked.
     is_dry_run: bool,
+    /// Of the service's texts.
+    language: Option<String>,
+    /// A person has agreed to what this command destroys.
+    is_confirmed: AtomicBool,
     /// IDs of instances by the names that were given for them.
     names: Mutex<HashMap<String, String>>,
 }
@@ -67,44 +75,30 @@ pub struct Client {
 const MOST_BYTES: u64 = 50 * 1024 * 1024;
 
 impl Client {
-    /// Finds the service and the key pair: flags and environment first, then the data directory.
+    /// A client of the service that is meant.
     pub fn open(global: &Global) -> Result<Self> {
-        let dir = global.data_dir();
-        let file = read_env(&dir.join(CREDENTIALS_FILE));
-        let named = |name: &str| std::env::var(name).ok().filter(|v| !v.is_empty()).or_else(|| file.get(name).cloned());
-        let (Some(secret_id), Some(secret_key)) = (named("TENCENTCLOUD_SECRET_ID"), named("TENCENTCLOUD_SECRET_KEY"))
-        else {
-            bail!(
-                "no key pair: set TENCENTCLOUD_SECRET_ID and TENCENTCLOUD_SECRET_KEY, or name the service's data \
-                 directory with --data-dir ({} has no {CREDENTIALS_FILE})",
-                dir.display()
-            );
-        };
-        let endpoint = match &global.endpoint {
-            Some(endpoint) => endpoint.clone(),
-            None => fs::read_to_string(dir.join(ADDRESS_FILE)).unwrap_or_else(|_| "http://127.0.0.1:8379".to_owned()),
-        };
-        let endpoint = endpoint.trim().trim_end_matches('/').to_owned();
-        let endpoint = if endpoint.contains("://") { endpoint } else { format!("http://{endpoint}") };
-        let region = global.region.clone().or_else(|| named("TENCENTCLOUD_REGION")).unwrap_or_default();
-        let ca = global.ca_file.clone().or_else(|| Some(dir.join("tls/ca.crt")).filter(|path| path.exists()));
+        Self::of(&context::Context::of(global)?, global)
+    }
+
+    /// A client of the service of `context`.
+    pub fn of(context: &context::Context, global: &Global) -> Result<Self> {
         let agent = ureq::Agent::new_with_config(
             ureq::Agent::config_builder()
                 .http_status_as_error(false)
                 .proxy(None)
                 .timeout_global(Some(Duration::from_secs(60)))
-                .tls_config(tls_config(ca.as_deref())?)
+                .tls_config(tls_config(context.ca_file.as_deref())?)
                 .build(),
         );
-        // A token is for the key pair beside it, which is not that of the file.
-        let token = std::env::var("TENCENTCLOUD_TOKEN").ok().filter(|token| !token.is_empty()).map(SecretString::from);
         Ok(Self {
             agent,
-            endpoint,
-            region,
-            secret_id,
-            secret_key: secret_key.into(),
-            token,
+            endpoint: context.endpoint.clone(),
+            region: context.region.clone(),
+            secret_id: context.secret_id.clone(),
+            secret_key: context.secret_key.as_str().into(),
+            token: context.token.as_deref().map(SecretString::from),
+            language: global.language.clone(),
+            is_confirmed: global.yes.into(),
             is_dry_run: global.dry_run,
             names: Mutex::default(),
         })
@@ -125,7 +119,56 @@ impl Client {
         if self.is_dry_run && info.is_none_or(ActionInfo::takes_dry_run) {
             parameters[DRY_RUN.name] = true.into();
         }
-        let body = serde_json::to_vec(&parameters)?;
+        if let Some(info) = info.filter(|info| confirm::is_needed(info, &parameters))
+            && !self.is_confirmed.swap(true, Ordering::Relaxed)
+        {
+            confirm::ask(self, &self.endpoint, info, &parameters)?;
+        }
+        let mut answer = self.send(action, product, &parameters);
+        // The limit counts by the second, and a request that it refuses has done nothing.
+        let is_limited = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(Error::Refused { code, .. }) if code.starts_with("RequestLimitExceeded"));
+        if answer.as_ref().is_err_and(is_limited) {
+            std::thread::park_timeout(Duration::from_secs(1));
+            answer = self.send(action, product, &parameters);
+        }
+        let answer = answer?;
+        if info.is_some_and(|info| info.changes) {
+            set_outcome(answer.clone());
+        }
+        Ok(answer)
+    }
+
+    /// Checks a change without making it.
+    pub fn check(&self, action: &str, parameters: &Value) -> Result<()> {
+        let mut parameters = parameters.clone();
+        parameters[DRY_RUN.name] = true.into();
+        match self.call(action, &parameters) {
+            Err(error) if !matches!(error.downcast_ref(), Some(Error::DryRun)) => Err(error),
+            _ => Ok(()),
+        }
+    }
+
+    /// The answer of an action that lists, with the items of every page in `field`. A full page has `page` of them.
+    pub fn pages(&self, action: &str, parameters: &Value, field: &str, page: usize) -> Result<Value> {
+        let (mut parameters, mut all) = (parameters.clone(), Vec::new());
+        loop {
+            (parameters["Offset"], parameters["Limit"]) = (all.len().into(), page.into());
+            let mut answer = self.call(action, &parameters)?;
+            all.extend_from_slice(items(&answer[field]));
+            if items(&answer[field]).len() < page {
+                answer[field] = all.into();
+                return Ok(answer);
+            }
+        }
+    }
+
+    /// Only those items.
+    pub fn list(&self, action: &str, parameters: &Value, field: &str, page: usize) -> Result<Vec<Value>> {
+        Ok(items(&self.pages(action, parameters, field, page)?[field]).to_vec())
+    }
+
+    fn send(&self, action: &str, product: Product, parameters: &Value) -> Result<Value> {
+        let body = serde_json::to_vec(parameters)?;
         let host = self.endpoint.split_once("://").map_or(self.endpoint.as_str(), |(_, host)| host);
         // A proxy may serve it under a path, which is not signed.
         let host = host.split('/').next().unwrap_or_default();
@@ -149,6 +192,9 @@ impl Client {
         let mut request = self.agent.post(format!("{}/", self.endpoint));
         for (name, value) in headers {
             request = request.header(name, value);
+        }
+        if let Some(language) = &self.language {
+            request = request.header("X-TC-Language", language);
         }
         if let Some(token) = &self.token {
             request = request.header("X-TC-Token", token.expose_secret());
@@ -216,13 +262,6 @@ fn bundle(pem: &[u8]) -> Result<Vec<Certificate<'static>>> {
     let certificates: Vec<_> = certificates.collect();
     ensure!(!certificates.is_empty(), "there is no certificate in it");
     Ok(certificates)
-}
-
-/// `NAME=value` lines; nothing where the file is not there.
-fn read_env(path: &Path) -> BTreeMap<String, String> {
-    let text = fs::read_to_string(path).unwrap_or_default();
-    let pairs = text.lines().filter_map(|line| line.split_once('='));
-    pairs.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect()
 }
 
 #[cfg(test)]

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     client::Client,
-    output::{Format, print_data, say, tell, text},
+    output::{Format, items, print_data, say, tell, text},
 };
 
 /// Makes an instance.
@@ -20,7 +20,7 @@ pub struct Create {
     /// Name of the instance
     name: String,
     /// Number of members: 1, 3, 5, 7 or 9
-    #[arg(long, default_value_t = 3)]
+    #[arg(long, default_value_t = DEFAULT_SIZE)]
     size: u64,
     /// etcd version, for example v3.5.16; the newest that is installed where absent
     #[arg(long)]
@@ -55,6 +55,8 @@ pub struct Create {
     timeout: u64,
 }
 
+const DEFAULT_SIZE: u64 = 3;
+
 /// Between two looks at the progress: under the service's limit of 20 requests a second.
 const LOOK: Duration = Duration::from_millis(150);
 
@@ -62,7 +64,7 @@ const LOOK: Duration = Duration::from_millis(150);
 pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let parameters = parameters(client, &create)?;
     let began = Instant::now();
-    let answer = client.call("CreateEtcdInstance", &Value::Object(parameters))?;
+    let answer = client.call("CreateEtcdInstance", &parameters)?;
     let id = text(&answer["InstanceId"]);
     if !create.no_wait {
         watch(client, &id, Duration::from_secs(create.timeout))?;
@@ -70,18 +72,12 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     }
     match format {
         Format::Table => say!("{id}")?,
-        Format::Json | Format::Yaml => print_data(format, &answer)?,
+        Format::Json | Format::Yaml | Format::Name => print_data(format, &answer)?,
     }
     Ok(())
 }
 
-fn parameters(client: &Client, create: &Create) -> Result<Map<String, Value>> {
-    let version = match &create.version {
-        Some(version) => version.clone(),
-        None => newest_installed(client)?,
-    };
-    let (vpc, subnets) = places(client, create)?;
-    let service_subnet = create.service_subnet.as_ref().or(subnets.first());
+fn parameters(client: &Client, create: &Create) -> Result<Value> {
     let mut parameters = Map::new();
     if let Some(json) = &create.json {
         let more: Value = serde_json::from_str(json).context("--json is not JSON")?;
@@ -90,13 +86,13 @@ fn parameters(client: &Client, create: &Create) -> Result<Map<String, Value>> {
     }
     let named = [
         ("Name", json!(create.name)),
-        ("VpcId", json!(vpc)),
-        ("ServiceSubnetId", json!(service_subnet)),
-        ("SubnetIds", json!(subnets)),
-        ("EtcdVersion", json!(version)),
+        ("VpcId", json!(create.vpc)),
+        ("ServiceSubnetId", json!(create.service_subnet)),
+        ("SubnetIds", json!(Some(&create.subnets).filter(|all| !all.is_empty()))),
+        ("EtcdVersion", json!(create.version)),
         ("Size", json!(create.size)),
     ];
-    for (name, value) in named {
+    for (name, value) in named.into_iter().filter(|(_, value)| !value.is_null()) {
         parameters.entry(name).or_insert(value);
     }
     if let Some(description) = &create.description {
@@ -108,26 +104,34 @@ fn parameters(client: &Client, create: &Create) -> Result<Map<String, Value>> {
     if create.protect {
         parameters.insert("DeletionProtection".to_owned(), json!(true));
     }
-    Ok(parameters)
+    completed(client, parameters.into())
 }
 
-/// The VPC and the members' subnets: those that were named, else what the service has.
-fn places(client: &Client, create: &Create) -> Result<(String, Vec<String>)> {
-    if let (Some(vpc), false) = (&create.vpc, create.subnets.is_empty()) {
-        return Ok((vpc.clone(), create.subnets.clone()));
-    }
-    let answer = client.call("DescribeEtcdSubnets", &json!({}))?;
-    let all = answer["Subnets"].as_array().cloned().unwrap_or_default();
-    let named = |subnet: &Value| create.subnets.iter().any(|id| subnet["SubnetId"] == id.as_str());
-    let first = all.iter().find(|subnet| named(subnet)).or(all.first());
-    let Some(vpc) = create.vpc.clone().or(first.map(|subnet| text(&subnet["VpcId"]))) else {
-        bail!("the service has no VPC in this region; name one in its `networks`")
+/// Parameters of CreateEtcdInstance, with what the service has in the place of what is required and left out.
+pub fn completed(client: &Client, mut parameters: Value) -> Result<Value> {
+    let mut fill = |name: &str, default: &dyn Fn(&Value) -> Result<Value>| {
+        if parameters[name].is_null() {
+            parameters[name] = default(&parameters)?;
+        }
+        anyhow::Ok(())
     };
-    if !create.subnets.is_empty() {
-        return Ok((vpc, create.subnets.clone()));
-    }
-    let within = all.iter().filter(|subnet| subnet["VpcId"] == vpc.as_str());
-    Ok((vpc.clone(), within.map(|subnet| text(&subnet["SubnetId"])).collect()))
+    let subnets = || anyhow::Ok(items(&client.call("DescribeEtcdSubnets", &json!({}))?["Subnets"]).to_vec());
+    fill("Size", &|_| Ok(DEFAULT_SIZE.into()))?;
+    fill("EtcdVersion", &|_| Ok(newest_installed(client)?.into()))?;
+    fill("VpcId", &|given| {
+        let all = subnets()?;
+        let first = all.iter().find(|subnet| items(&given["SubnetIds"]).contains(&subnet["SubnetId"])).or(all.first());
+        Ok(first.context("the service has no VPC in this region; name one in its `networks`")?["VpcId"].clone())
+    })?;
+    fill("SubnetIds", &|given| {
+        Ok(subnets()?
+            .iter()
+            .filter(|subnet| subnet["VpcId"] == given["VpcId"])
+            .map(|subnet| subnet["SubnetId"].clone())
+            .collect())
+    })?;
+    fill("ServiceSubnetId", &|given| Ok(given["SubnetIds"][0].clone()))?;
+    Ok(parameters)
 }
 
 /// The versions on offer, the newest first, each with whether it is installed: a download may take long.
@@ -145,7 +149,8 @@ fn newest_installed(client: &Client) -> Result<String> {
     )
 }
 
-fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
+/// Shows the steps of a creation until all are passed.
+pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
     let mut display = Display::new(id);
     let began = Instant::now();
     loop {

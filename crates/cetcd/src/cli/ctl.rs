@@ -9,8 +9,8 @@ use anyhow::{Context, Result};
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::versions::Installer;
 
-use super::{client::Client, credentials, output::text};
-use crate::serve::{settings, versions};
+use super::{Global, client::Client, credentials, output::text};
+use crate::serve::versions;
 
 /// Runs etcdctl against an instance.
 #[derive(Debug, clap::Args)]
@@ -23,10 +23,11 @@ pub struct Ctl {
 }
 
 /// Runs etcdctl and answers its exit code. The credentials live in a private directory until it ends.
-pub fn run(client: &Client, ctl: &Ctl) -> Result<ExitCode> {
+pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
+    let client = &Client::open(global)?;
     let version: EtcdVersion =
         text(&client.instance(&ctl.id)?["Version"]).parse().map_err(|reason: String| anyhow::anyhow!(reason))?;
-    let binaries = versions(&settings(None, crate::settings::Flags::default())?)?.binaries(&version);
+    let binaries = versions(&global.settings(None)?)?.binaries(&version);
     let etcdctl = binaries.and_then(|binaries| binaries.etcdctl);
     let etcdctl = etcdctl.with_context(|| {
         format!("there is no etcdctl {version} on this machine; bring it with `make versions`, or set CETCD_ETCD_VERSIONS_DIR")

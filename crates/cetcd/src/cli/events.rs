@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use super::{
     client::Client,
-    output::{Format, print, text},
+    follow::repeat,
+    output::{Format, items, print, print_streamed, text},
 };
 
 /// Lists what was seen of an instance, what was done about it, and why: the newest first.
@@ -20,6 +21,9 @@ pub struct Events {
     /// How many
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u8).range(1..=100))]
     limit: u8,
+    /// Print the oldest first, and continue to print new ones
+    #[arg(long, short)]
+    follow: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -28,6 +32,11 @@ enum Level {
     Warning,
     Error,
 }
+
+const FIELDS: [&str; 4] = ["Time", "Level", "Message", "Reason"];
+
+/// The largest page of DescribeEtcdEvents.
+const PAGE: usize = 100;
 
 /// Prints the events.
 pub fn run(client: &Client, events: &Events, format: Format) -> Result<()> {
@@ -39,9 +48,27 @@ pub fn run(client: &Client, events: &Events, format: Format) -> Result<()> {
     let filters: Vec<Value> =
         (!levels.is_empty()).then(|| json!({ "Name": "level", "Values": levels })).into_iter().collect();
     let parameters = json!({ "InstanceId": events.instance, "Limit": events.limit, "Filters": filters });
+    if events.follow {
+        return follow(client, parameters, format);
+    }
     let answer = client.call("DescribeEtcdEvents", &parameters)?;
-    let fields = ["Time", "Level", "Message", "Reason"];
     let rows =
-        answer["Events"].as_array().into_iter().flatten().map(|e| fields.map(|f| text(&e[f])).to_vec()).collect();
+        answer["Events"].as_array().into_iter().flatten().map(|e| FIELDS.map(|f| text(&e[f])).to_vec()).collect();
     print(format, &answer["Events"], &["time", "level", "message", "reason"], rows)
+}
+
+/// An event may be recorded after later ones, so what is new is found by its ID and not by its time.
+fn follow(client: &Client, mut parameters: Value, format: Format) -> Result<()> {
+    let mut most = usize::try_from(parameters["Limit"].as_u64().unwrap_or_default())?;
+    parameters["Limit"] = PAGE.into();
+    let mut known = Vec::new();
+    repeat(true, || {
+        let answer = client.call("DescribeEtcdEvents", &parameters)?;
+        let newest = items(&answer["Events"]);
+        for event in newest.iter().take(most).rev().filter(|event| !known.contains(&event["EventId"])) {
+            print_streamed(format, event, FIELDS.map(|field| text(&event[field])).join("  ").trim_end())?;
+        }
+        (known, most) = (newest.iter().map(|event| event["EventId"].clone()).collect(), PAGE);
+        Ok(())
+    })
 }

@@ -10,8 +10,10 @@ use serde_json::{Value, json};
 
 use super::{
     client::{Client, Error},
+    follow::repeat,
     names::instances,
-    output::{Format, print, say, tell, text},
+    output::{Format, print, print_streamed, say, tell, text},
+    status::print_health,
 };
 
 /// Lists instances.
@@ -20,6 +22,9 @@ pub struct List {
     /// Only those of this VPC
     #[arg(long)]
     vpc: Option<String>,
+    /// Print the list again whenever it changes
+    #[arg(long, short)]
+    watch: bool,
 }
 
 /// Shows an instance.
@@ -51,9 +56,24 @@ const LOOK: Duration = Duration::from_millis(150);
 /// Prints every instance.
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     let of_vpc = |vpc| json!({ "Filters": [{ "Name": "vpc-id", "Values": [vpc] }] });
-    let all = instances(client, &list.vpc.as_ref().map_or(json!({}), of_vpc))?;
-    // The JSON is what DescribeEtcdInstances answers; health is a column of the table.
-    let health = if format == Format::Table { health(client)? } else { BTreeMap::new() };
+    let mut printed = None;
+    repeat(list.watch, || {
+        let all = instances(client, &list.vpc.as_ref().map_or(json!({}), of_vpc))?;
+        // The JSON is what DescribeEtcdInstances answers; health is a column of the table.
+        let now = (all, if format == Format::Table { health(client)? } else { BTreeMap::new() });
+        if printed.as_ref() == Some(&now) {
+            return Ok(());
+        }
+        let (all, health) = printed.insert(now);
+        if list.watch && format != Format::Table {
+            print_streamed(format, &json!(all), "")
+        } else {
+            print_list(all, health, format)
+        }
+    })
+}
+
+fn print_list(all: &[Value], health: &BTreeMap<String, String>, format: Format) -> Result<()> {
     let rows = all
         .iter()
         .map(|i| {
@@ -70,7 +90,7 @@ pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
             ]
         })
         .collect();
-    print(format, &Value::Array(all), &["id", "name", "status", "version", "members", "health", "endpoint"], rows)
+    print(format, &json!(all), &["id", "name", "status", "version", "members", "health", "endpoint"], rows)
 }
 
 /// What is wrong with each instance, by ID; one that was not observed yet is left out.
@@ -115,16 +135,7 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     let rows = members.iter().map(|m| ["Name", "Status", "Version", "Zone"].map(|f| text(&m[f])).to_vec()).collect();
     print(format, &instance, &["member", "status", "version", "zone"], rows)?;
     if format == Format::Table {
-        if let activity @ Value::Object(_) = &health["Activity"] {
-            let [purpose, reason, since] = ["Purpose", "Reason", "Since"].map(|field| text(&activity[field]));
-            let state = if activity["Waiting"] == true { "waiting" } else { "under way" };
-            say!("\n{state} since {since}: {purpose}\n  because {reason}")?;
-        }
-        for condition in health["Conditions"].as_array().into_iter().flatten().filter(|c| c["Holds"] == false) {
-            let [kind, since, reason, advice] =
-                ["Type", "Since", "Reason", "Advice"].map(|field| text(&condition[field]));
-            say!("\nnot {kind} since {since}: {reason}\n  {advice}")?;
-        }
+        print_health(&text(&instance["InstanceId"]), &health)?;
     }
     Ok(())
 }

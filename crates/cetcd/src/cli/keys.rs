@@ -66,7 +66,10 @@ pub fn on_host(global: &Global, work: impl AsyncFnOnce(&State) -> Result<()>) ->
 pub fn show(format: Format, new: &NewKey) -> Result<()> {
     let secret = new.secret_key.expose_secret();
     match format {
-        Format::Table => say!("TENCENTCLOUD_SECRET_ID={}\nTENCENTCLOUD_SECRET_KEY={secret}", new.secret_id),
+        // The secret is shown only this once.
+        Format::Table | Format::Name => {
+            say!("TENCENTCLOUD_SECRET_ID={}\nTENCENTCLOUD_SECRET_KEY={secret}", new.secret_id)
+        }
         Format::Json | Format::Yaml => print_data(
             format,
             &json!({ "SecretId": new.secret_id, "SecretKey": secret, "Account": new.account, "User": new.user }),

@@ -3,24 +3,36 @@
 mod access;
 mod accounts;
 mod api;
+mod apply;
 mod audit;
 mod auth;
 mod background;
 mod change;
 mod client;
+mod confirm;
+mod context;
 mod create;
 mod credentials;
 mod ctl;
+mod doctor;
 mod events;
+mod exit;
+mod follow;
+mod help;
 mod instances;
 mod internet;
 mod keys;
+mod members;
+mod modify;
 mod names;
 mod offers;
+mod operate;
 pub(crate) mod output;
 mod policy;
 mod prometheus;
 mod recover;
+mod reference;
+mod report;
 mod settings;
 mod snapshot;
 mod status;
@@ -32,21 +44,22 @@ mod usage;
 use std::{
     ffi::OsString,
     net::{IpAddr, SocketAddr},
-    path::PathBuf,
+    path::{Path, PathBuf},
     process::ExitCode,
 };
 
-use anyhow::{Result, bail};
-use clap::{CommandFactory, Parser, Subcommand};
+use anyhow::{Result, ensure};
+use clap::{Parser, Subcommand};
 
 use client::Client;
 use output::Format;
 
-use crate::settings::RecoveryPolicy;
+pub use self::{exit::Exit, help::parse};
+use crate::settings::{Flags, RecoveryPolicy, Settings};
 
-/// A managed etcd service that you run yourself.
+/// cetcd is a managed etcd service that you run yourself.
 #[derive(Debug, Parser)]
-#[command(name = "cetcd", version, about, max_term_width = 100, propagate_version = false)]
+#[command(name = "cetcd", version, max_term_width = 100, propagate_version = false)]
 pub struct Arguments {
     #[command(flatten)]
     global: Global,
@@ -56,6 +69,7 @@ pub struct Arguments {
 
 /// What every command that asks the service needs.
 #[derive(Debug, Clone, clap::Args)]
+#[command(next_help_heading = "Options of every command")]
 pub struct Global {
     /// Data directory of the service; the API's address and the first key pair are found there
     #[arg(long, global = true, env = "CETCD_DATA_DIR", value_name = "DIR")]
@@ -69,6 +83,15 @@ pub struct Global {
     /// PEM file with the CA of the API, where it is served over https
     #[arg(long, global = true, env = "CETCD_CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
+    /// The service to ask, by its name in `cetcd context list`
+    #[arg(long, global = true, env = "CETCD_CONTEXT", value_name = "NAME")]
+    pub context: Option<String>,
+    /// Language of reasons, advice and errors of the service
+    #[arg(long, global = true, env = "CETCD_LANGUAGE", value_parser = ["en-US", "zh-CN"])]
+    pub language: Option<String>,
+    /// Do not ask before something is destroyed
+    #[arg(long, short, global = true)]
+    pub yes: bool,
     /// Only check a change: say whether it would succeed, and change nothing
     #[arg(long, global = true)]
     pub dry_run: bool,
@@ -80,7 +103,36 @@ pub struct Global {
 /// Where the data directory is, where none is named: here, or that of the installed service.
 const DATA_DIRS: [&str; 2] = [".cetcd", "/var/lib/cetcd"];
 
+/// The settings of the installed service.
+const INSTALLED_CONFIG: &str = "/etc/cetcd/cetcd.toml";
+
 impl Global {
+    /// Whether a flag or a variable says which service is meant.
+    fn names_a_service(&self) -> bool {
+        self.endpoint.is_some() || self.data_dir.is_some()
+    }
+
+    /// Refuses options that a command would ignore, since it works on files of this machine.
+    fn require_own_files(&self) -> Result<()> {
+        ensure!(
+            !self.dry_run,
+            "`--dry-run` is for changes through the API; this command works on the service's own files"
+        );
+        ensure!(
+            self.context.is_none(),
+            "`--context` is for requests to the API; this command works on files of this machine"
+        );
+        Ok(())
+    }
+
+    /// The settings of the service on this machine: from `config`, or those of the installed service where that is meant.
+    fn settings(&self, config: Option<&Path>) -> Result<Settings> {
+        let dir = self.data_dir();
+        let installed =
+            Some(Path::new(INSTALLED_CONFIG)).filter(|file| dir == Path::new(DATA_DIRS[1]) && file.exists());
+        crate::serve::settings(config.or(installed), Flags { data_dir: Some(dir), ..Flags::default() })
+    }
+
     /// The data directory of the service that is meant.
     pub fn data_dir(&self) -> PathBuf {
         let there = || DATA_DIRS.iter().map(PathBuf::from).find(|dir| dir.exists());
@@ -147,12 +199,31 @@ enum Command {
     /// Policies that take backups
     #[command(subcommand)]
     Policy(policy::Policies),
-    /// Continue with the best survivor of a cluster that has lost its quorum for good
+    /// Show the survivors of a lost quorum; with --yes, continue with the best
     Recover(recover::Recover),
     /// Keep an instance from being deleted, or no longer
     Protect(recover::Protect),
-    /// List the versions of etcd on offer
-    Versions,
+    /// Make instances as a file describes them
+    Apply(apply::Apply),
+    /// Show what `apply` would change
+    Diff(apply::Apply),
+    /// Change name, description, subnets, CPU and memory, or the history that is kept
+    Modify(modify::Modify),
+    #[command(flatten)]
+    Operate(operate::Operate),
+    #[command(flatten)]
+    Inspect(members::Inspect),
+    /// Check this host and its service: clock, disks, limits, store, backups, versions, ports
+    Doctor(doctor::Doctor),
+    /// Write a support bundle without secrets
+    Report(report::Report),
+    /// Services by name: add one, choose one
+    #[command(subcommand)]
+    Context(context::Contexts),
+    /// Show how many instances there are, and may be
+    Quota,
+    /// List the versions of etcd on offer, or carry them to a host without internet
+    Versions(offers::Versions),
     /// List the subnets that members can be in
     Subnets,
     /// Delete an instance and wait until nothing of it is left
@@ -179,7 +250,16 @@ enum Command {
     Completions {
         /// The shell
         shell: clap_complete::Shell,
+        /// Complete names and IDs of instances too, by asking the service
+        #[arg(long)]
+        names: bool,
     },
+    /// Write the manual pages (for packages)
+    #[command(hide = true)]
+    Manual { dir: PathBuf },
+    /// Print what the reference pages are made of
+    #[command(hide = true)]
+    Reference,
     /// Run the endpoint process of a host (started by serve)
     #[command(hide = true)]
     Endpoint {
@@ -226,10 +306,11 @@ enum Command {
 /// Runs the command.
 pub fn run(arguments: Arguments) -> Result<ExitCode> {
     let Arguments { global, command } = arguments;
-    if global.dry_run
-        && matches!(command, Command::Serve { .. } | Command::Store(_) | Command::Account(_) | Command::Key(_))
-    {
-        bail!("`--dry-run` is for changes through the API; this command works on the service's own files");
+    if matches!(
+        command,
+        Command::Serve { .. } | Command::Store(_) | Command::Account(_) | Command::Key(_) | Command::Doctor(_)
+    ) {
+        global.require_own_files()?;
     }
     match command {
         Command::ExecSession { program } => return Ok(background::exec_session(&program)),
@@ -244,11 +325,18 @@ pub fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Serve { listen, config, recovery_policy } => {
             background::serve(&global, listen, config.as_deref(), recovery_policy)?;
         }
-        Command::Completions { shell } => {
-            let mut script = Vec::new();
-            clap_complete::generate(shell, &mut Arguments::command(), "cetcd", &mut script);
-            output::write(format_args!("{}", String::from_utf8_lossy(&script)))?;
-        }
+        Command::Completions { shell, names } => help::completions(shell, names)?,
+        Command::Manual { dir } => help::manual(&dir)?,
+        Command::Reference => reference::print()?,
+        Command::Context(command) => context::run(&global, command)?,
+        Command::Doctor(doctor) => return doctor::run(&global, &doctor),
+        Command::Report(report) => report::run(&global, &report)?,
+        Command::Apply(file) => apply::apply(&Client::open(&global)?, &file, global.output)?,
+        Command::Diff(file) => return apply::diff(&Client::open(&global)?, &file, global.output),
+        Command::Modify(modify) => modify::run(&Client::open(&global)?, &modify)?,
+        Command::Operate(command) => operate::run(&Client::open(&global)?, &command)?,
+        Command::Inspect(command) => members::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Quota => offers::quota(&Client::open(&global)?, global.output)?,
         Command::Store(command) => store::run(&global, command)?,
         Command::Access(command) => access::run(&Client::open(&global)?, &command, global.output)?,
         Command::Audit(command) => return audit::run(&global, &command),
@@ -259,14 +347,14 @@ pub fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
-        Command::Ctl(ctl) => return ctl::run(&Client::open(&global)?, &ctl),
+        Command::Ctl(ctl) => return ctl::run(&global, &ctl),
         Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,
-        Command::Renew(renew) => change::renew(&Client::open(&global)?, &renew)?,
+        Command::Renew(renew) => change::renew(&Client::open(&global)?, &renew, global.output)?,
         Command::Status(status) => status::run(&Client::open(&global)?, &status, global.output)?,
         Command::Wait(wait) => status::wait(&Client::open(&global)?, &wait)?,
-        Command::Recover(recover) => recover::recover(&Client::open(&global)?, &recover, global.output)?,
+        Command::Recover(recover) => recover::recover(&Client::open(&global)?, &recover, &global)?,
         Command::Protect(protect) => recover::protect(&Client::open(&global)?, &protect)?,
-        Command::Versions => offers::versions(&Client::open(&global)?, global.output)?,
+        Command::Versions(versions) => offers::versions(&global, &versions)?,
         Command::Subnets => offers::subnets(&Client::open(&global)?, global.output)?,
         Command::Usage(usage) => usage::run(&Client::open(&global)?, &usage, global.output)?,
         Command::Upgrade(upgrade) => change::upgrade(&Client::open(&global)?, &upgrade)?,
@@ -281,16 +369,6 @@ pub fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Policy(command) => policy::run(&Client::open(&global)?, &command, global.output)?,
         Command::Delete(delete) => instances::delete(&Client::open(&global)?, &delete)?,
     }
+    output::finish(global.output)?;
     Ok(ExitCode::SUCCESS)
-}
-
-/// 0: a dry run that would have succeeded; 3: the API refused; 4: what was asked for does not exist; 5: the service cannot be reached; 1: anything else.
-pub fn exit_code(error: &anyhow::Error) -> u8 {
-    match error.downcast_ref::<client::Error>() {
-        Some(client::Error::Refused { code, .. }) if code.starts_with("ResourceNotFound") => 4,
-        Some(client::Error::Refused { .. }) => 3,
-        Some(client::Error::DryRun) => 0,
-        Some(client::Error::Unreachable { .. }) => 5,
-        None => 1,
-    }
 }

@@ -56,16 +56,18 @@ fn replace(client: &Client, id: &mut Value) -> Result<()> {
 
 /// Every instance that `wanted` describes, from every page.
 pub fn instances(client: &Client, wanted: &Value) -> Result<Vec<Value>> {
-    let mut all = Vec::new();
-    loop {
-        let mut parameters = wanted.clone();
-        (parameters["Offset"], parameters["Limit"]) = (all.len().into(), PAGE.into());
-        let answer = client.call("DescribeEtcdInstances", &parameters)?;
-        let page = answer["Etcds"].as_array().cloned().unwrap_or_default();
-        let is_last = page.is_empty();
-        all.extend(page);
-        if is_last || all.len() as u64 >= answer["TotalCount"].as_u64().unwrap_or_default() {
-            return Ok(all);
-        }
+    client.list("DescribeEtcdInstances", wanted, "Etcds", PAGE)
+}
+
+/// The instance and the member that are meant: the name of a member names its instance too.
+pub fn member<'a>(id: &'a str, member: Option<&'a str>) -> (&'a str, Option<&'a str>) {
+    match id.rsplit_once("-etcd-") {
+        Some((instance, _)) if member.is_none() && InstanceId::parse(instance).is_some() => (instance, Some(id)),
+        _ => (id, member),
     }
+}
+
+/// The instance that is named; all where none is.
+pub fn one_or_all(client: &Client, id: Option<&str>) -> Result<Vec<Value>> {
+    id.map_or_else(|| instances(client, &json!({})), |id| Ok(vec![client.instance(id)?]))
 }

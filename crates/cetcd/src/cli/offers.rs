@@ -1,16 +1,104 @@
-//! `cetcd versions` and `cetcd subnets`: what a new instance can have.
+//! `cetcd versions`, `subnets` and `quota`: what a new instance can have.
 
-use anyhow::Result;
+use std::path::PathBuf;
+
+use anyhow::{Context, Result};
+use cetcd_core::EtcdVersion;
+use cetcd_etcd::Installer;
 use serde_json::json;
 
 use super::{
+    Global,
     client::Client,
-    output::{Format, print, text},
+    output::{Format, print, tell, text},
 };
+use crate::{bundle, serve};
 
-/// Prints the versions of etcd on offer.
-pub fn versions(client: &Client, format: Format) -> Result<()> {
-    list(client, "DescribeEtcdAvailableVersions", "Versions", &["Version", "Remark"], format)
+/// Lists versions, or carries them to another host.
+#[derive(Debug, clap::Args)]
+pub struct Versions {
+    #[command(subcommand)]
+    bundle: Option<Bundle>,
+    /// File with the settings of the service, which may name the folder of versions
+    #[arg(long, value_name = "FILE", global = true)]
+    config: Option<PathBuf>,
+}
+
+#[derive(Debug, clap::Subcommand)]
+enum Bundle {
+    /// Pack versions of this machine into a bundle for a host without internet
+    Export {
+        /// The file to write, a .tar.gz
+        file: PathBuf,
+        /// The versions, downloaded where they are not installed; all installed ones unless given
+        versions: Vec<EtcdVersion>,
+        /// Another file to take along, such as cetcd's package or a Prometheus; may be given several times
+        #[arg(long, value_name = "FILE")]
+        with: Vec<PathBuf>,
+    },
+    /// Check a bundle and install its versions; on the host of the service
+    Import {
+        /// The bundle
+        file: PathBuf,
+    },
+}
+
+/// Prints the versions of etcd that are on offer, were packed or were installed.
+pub fn versions(global: &Global, command: &Versions) -> Result<()> {
+    let Some(bundle) = &command.bundle else {
+        return list(
+            &Client::open(global)?,
+            "DescribeEtcdAvailableVersions",
+            "Versions",
+            &["Version", "Remark"],
+            global.output,
+        );
+    };
+    global.require_own_files()?;
+    let settings = global.settings(command.config.as_deref())?;
+    let versions = match bundle {
+        Bundle::Import { file } => {
+            let dir = settings.etcd.dir()?;
+            let new = bundle::import(file, &dir)?;
+            tell!(
+                "new versions in {}: {}. The service reads new advisories at its next start",
+                dir.display(),
+                new.len()
+            );
+            new
+        }
+        Bundle::Export { file, versions, with } => {
+            let installer = serve::versions(&settings)?;
+            let mut versions = if versions.is_empty() { installer.installed() } else { versions.clone() };
+            versions.sort();
+            versions.dedup();
+            versions.first().context("no version is installed here; name one of those that `cetcd versions` lists")?;
+            let runtime = tokio::runtime::Builder::new_current_thread().build()?;
+            let found =
+                versions.iter().map(|version| Ok((version.clone(), runtime.block_on(installer.install(version))?)));
+            tell!("packing {}", file.display());
+            bundle::export(file, &found.collect::<Result<Vec<_>>>()?, with)?;
+            versions
+        }
+    };
+    print(
+        global.output,
+        &json!(versions),
+        &["version"],
+        versions.iter().map(|version| vec![version.to_string()]).collect(),
+    )
+}
+
+/// Prints how many instances the account has in the region, and may have.
+pub fn quota(client: &Client, format: Format) -> Result<()> {
+    let limit = client.call("DescribeEtcdQuota", &json!({}))?["QuotaLimit"].take();
+    let used = client.call("DescribeEtcdInstances", &json!({ "Limit": 1 }))?["TotalCount"].take();
+    print(
+        format,
+        &json!({ "Instances": used, "QuotaLimit": limit }),
+        &["instances", "limit"],
+        vec![vec![text(&used), text(&limit)]],
+    )
 }
 
 /// Prints the subnets that members can be in.

@@ -3,6 +3,7 @@
 use std::{
     fmt,
     io::{self, IsTerminal, Write},
+    sync::{Mutex, MutexGuard, PoisonError},
 };
 
 use anyhow::Result;
@@ -15,8 +16,40 @@ use serde_json::Value;
 #[error("the reader of what is printed has ended")]
 pub struct NoReader;
 
+/// What a command has for programs, where it prints no data of its own.
+enum Outcome {
+    Nothing,
+    Known(Value),
+    Printed,
+}
+
+/// It is the process's, as stdout is.
+fn outcome() -> MutexGuard<'static, Outcome> {
+    static OUTCOME: Mutex<Outcome> = Mutex::new(Outcome::Nothing);
+    OUTCOME.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Keeps what came of a change, for [`finish`].
+pub fn set_outcome(data: Value) {
+    let mut outcome = outcome();
+    if !matches!(*outcome, Outcome::Printed) {
+        *outcome = Outcome::Known(data);
+    }
+}
+
+/// Gives a program the outcome of a command that printed no data, so that there is always something to parse.
+pub fn finish(format: Format) -> Result<()> {
+    let outcome = std::mem::replace(&mut *outcome(), Outcome::Printed);
+    match outcome {
+        Outcome::Known(data) if format != Format::Table => print_data(format, &data),
+        Outcome::Nothing if format != Format::Table => print_data(format, &serde_json::json!({})),
+        _ => Ok(()),
+    }
+}
+
 /// Prints data on stdout as it is, without a line's end of its own.
 pub fn write(text: fmt::Arguments<'_>) -> Result<()> {
+    *outcome() = Outcome::Printed;
     let mut stdout = io::stdout().lock();
     match stdout.write_fmt(text).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(NoReader.into()),
@@ -51,13 +84,15 @@ pub enum Format {
     Json,
     /// For programs and for reading.
     Yaml,
+    /// Only IDs or names, one a line.
+    Name,
 }
 
 /// Prints `data` as it is for programs, or `rows` under `headings` for people.
 pub fn print(format: Format, data: &Value, headings: &[&str], rows: Vec<Vec<String>>) -> Result<()> {
     match format {
         Format::Table => say!("{}", table(headings, rows))?,
-        Format::Json | Format::Yaml => print_data(format, data)?,
+        Format::Json | Format::Yaml | Format::Name => print_data(format, data)?,
     }
     Ok(())
 }
@@ -66,6 +101,7 @@ pub fn print(format: Format, data: &Value, headings: &[&str], rows: Vec<Vec<Stri
 pub fn print_data(format: Format, data: &Value) -> Result<()> {
     match format {
         Format::Yaml => write(format_args!("{}", serde_yaml::to_string(data)?)),
+        Format::Name => names(data).iter().try_for_each(|name| say!("{name}")),
         Format::Table | Format::Json => say!("{}", serde_json::to_string_pretty(data)?),
     }
 }
@@ -90,5 +126,50 @@ pub fn text(value: &Value) -> String {
         Value::Null => String::new(),
         Value::String(text) => text.clone(),
         other => other.to_string(),
+    }
+}
+
+/// The items of a list; none where it is absent.
+pub fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Prints one of many that come over time: a line of JSON, a document of YAML, or `line` for people.
+pub fn print_streamed(format: Format, data: &Value, line: &str) -> Result<()> {
+    match format {
+        Format::Table => say!("{line}"),
+        Format::Json => say!("{data}"),
+        Format::Yaml => say!("---").and_then(|()| print_data(format, data)),
+        Format::Name => print_data(format, data),
+    }
+}
+
+/// What other commands take for the things in `data`.
+fn names(data: &Value) -> Vec<String> {
+    // The first that a thing has. What belongs to an instance may name that too.
+    const FIELDS: [&str; 15] = [
+        "TaskID",
+        "EventId",
+        "PrometheusId",
+        "SerialNumber",
+        "SecretId",
+        "AccessKeyId",
+        "PolicyName",
+        "GroupName",
+        "RoleName",
+        "Instance",
+        "Name",
+        "InstanceId",
+        "SubnetId",
+        "Version",
+        "Account",
+    ];
+    match data {
+        Value::Array(all) => all.iter().flat_map(names).collect(),
+        // The name of an instance need not be unique.
+        Value::Object(one) if one.contains_key("VpcId") && one.contains_key("InstanceId") => names(&one["InstanceId"]),
+        Value::Object(one) => FIELDS.iter().find_map(|field| one.get(*field)).map(names).unwrap_or_default(),
+        Value::Null => Vec::new(),
+        other => vec![text(other)],
     }
 }

@@ -4,9 +4,10 @@ use anyhow::{Result, bail};
 use serde_json::json;
 
 use super::{
+    Global,
     change::{Wait, change},
     client::Client,
-    output::{Format, print, say, tell, text},
+    output::{print, tell, text},
 };
 
 /// Lets a cluster that has lost its quorum for good continue with the best of its survivors.
@@ -14,9 +15,6 @@ use super::{
 pub struct Recover {
     /// Name or ID of the instance
     id: String,
-    /// Do it; without this it is only said what would be kept and what may be lost
-    #[arg(long)]
-    yes: bool,
     #[command(flatten)]
     wait: Wait,
 }
@@ -32,16 +30,16 @@ pub struct Protect {
 }
 
 /// Says what would be kept, and does it where that was asked for.
-pub fn recover(client: &Client, recover: &Recover, format: Format) -> Result<()> {
+pub fn recover(client: &Client, recover: &Recover, global: &Global) -> Result<()> {
     let report = client.call("RecoverEtcdInstance", &json!({ "InstanceId": recover.id, "DryRun": true }))?;
     let fields = ["Member", "Revision", "CompleteUntil", "Chosen"];
     let survivors = report["Survivors"].as_array().cloned().unwrap_or_default();
     let rows = survivors.iter().map(|survivor| fields.map(|field| text(&survivor[field])).to_vec()).collect();
-    print(format, &report, &["survivor", "revision", "complete until", "chosen"], rows)?;
+    print(global.output, &report, &["survivor", "revision", "complete until", "chosen"], rows)?;
     if report["Recoverable"] != true {
         bail!("{} cannot be recovered so: {}", recover.id, text(&report["Reason"]));
     }
-    if !recover.yes {
+    if !global.yes {
         tell!(
             "{}\nwhat was written after that time is lost; `cetcd recover {} --yes` does it",
             text(&report["Reason"]),
@@ -57,5 +55,6 @@ pub fn protect(client: &Client, protect: &Protect) -> Result<()> {
     let action =
         if protect.off { "DisableEtcdInstanceDeletionProtection" } else { "EnableEtcdInstanceDeletionProtection" };
     client.call(action, &json!({ "InstanceId": protect.id }))?;
-    say!("{} {} be deleted", protect.id, if protect.off { "can" } else { "cannot" })
+    tell!("{} {} be deleted", protect.id, if protect.off { "can" } else { "cannot" });
+    Ok(())
 }

@@ -38,13 +38,21 @@ pub struct Settings {
     /// After how long without a heartbeat another leader is elected, in milliseconds
     #[arg(long, value_name = "MS")]
     election_timeout: Option<u64>,
+    /// When upkeep may disturb a little, such as '02:00-05:00 Asia/Shanghai'; empty for the service's window
+    #[arg(long)]
+    window: Option<String>,
+    /// Whether it is upgraded to new patches in its window, after a restore test
+    #[arg(long, value_parser = ["off", "patch"])]
+    auto_upgrade: Option<String>,
     #[command(flatten)]
     wait: Wait,
 }
 
 /// Changes what is named, waits, and prints what is in force.
 pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
-    let named: [(&str, Option<Value>); 8] = [
+    let named: [(&str, Option<Value>); 10] = [
+        ("MaintenanceWindow", settings.window.clone().map(Value::from)),
+        ("AutoUpgrade", settings.auto_upgrade.clone().map(Value::from)),
         ("DiskSize", settings.disk_size.map(Value::from)),
         ("CustomDomains", settings.custom_domains.clone().map(Value::from)),
         ("CustomIPs", settings.custom_ips.clone().map(Value::from)),

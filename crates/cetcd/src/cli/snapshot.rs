@@ -210,20 +210,10 @@ fn show(bar: &ProgressBar, transfer: &Value) {
 }
 
 /// The largest page of DescribeEtcdBackups.
-const PAGE: u64 = 100;
+const PAGE: usize = 100;
 
 fn list(client: &Client, id: &str, format: Format) -> Result<()> {
-    let mut all = Vec::new();
-    loop {
-        let wanted = json!({ "InstanceId": id, "Offset": all.len(), "Limit": PAGE });
-        let answer = client.call("DescribeEtcdBackups", &wanted)?;
-        let page = answer["Backups"].as_array().cloned().unwrap_or_default();
-        let ended = page.is_empty();
-        all.extend(page);
-        if ended || all.len() as u64 >= answer["TotalCount"].as_u64().unwrap_or_default() {
-            break;
-        }
-    }
+    let all = client.list("DescribeEtcdBackups", &json!({ "InstanceId": id }), "Backups", PAGE)?;
     let fields = ["Name", "State", "Origin", "StartedAt", "Revision", "Size", "StoredSize", "ProofState"];
     let row = |backup: &Value| {
         let mut row = fields.map(|field| text(&backup[field])).to_vec();
@@ -271,8 +261,7 @@ fn restore(global: &Global, wanted: &Restore) -> Result<()> {
         show(bar, &there.call("DescribeEtcdBackups", &of_it)?["Restoring"]);
         Ok(())
     })?;
-    say!("{restored}")?;
-    Ok(())
+    if global.output == Format::Table { say!("{restored}") } else { Ok(()) }
 }
 
 fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) -> Result<()> {

@@ -10,7 +10,9 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use super::{
+    change::{tasks, trouble},
     client::Client,
+    members::print_members,
     names::instances,
     output::{Format, print, print_data, say, tell, text},
 };
@@ -43,6 +45,8 @@ enum State {
     Healthy,
     /// No change of it is under way
     Idle,
+    /// Its last change has succeeded; an error where that failed
+    Task,
 }
 
 /// Between two looks: under the service's limit of 20 requests a second.
@@ -108,12 +112,26 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     }
     let [name, id, state, version] = ["Name", "InstanceId", "Status", "Version"].map(|field| text(&instance[field]));
     say!("{name} ({id}) is {state}, {version}\n")?;
-    let rows = members["Members"].as_array().into_iter().flatten().map(|member| {
-        let of = |field: &str| text(&member[field]);
-        vec![of("Name"), of("Status"), of("Role"), of("Lag"), megabytes(&member["DatabaseSize"])]
-    });
-    print(format, &Value::Null, &["member", "status", "role", "behind", "database"], rows.collect())?;
+    print_members(&members["Members"], format)?;
     say!("\n{}", last_backup(&backups))?;
+    let failed = last_change(client, &id)?.filter(|task| task["LifeState"] == "failed");
+    if let Some(task) = &failed {
+        let [kind, at] = ["TaskType", "UpdatedAt"].map(|field| text(&task[field]));
+        say!(
+            "\nits last change, {kind}, failed at {at} in {}\n  `cetcd events {id}` says what was done",
+            trouble(client, task)?
+        )?;
+    }
+    if print_health(&id, &health)? && failed.is_none() { say!("\nnothing is wrong") } else { Ok(()) }
+}
+
+/// The newest task that changes the instance.
+fn last_change(client: &Client, id: &str) -> Result<Option<Value>> {
+    Ok(tasks(client, id)?.into_iter().find(|task| task["TaskType"] != "create_snapshot"))
+}
+
+/// Prints what is being done, what is wrong and what to do about it. Answers whether nothing is wrong.
+pub fn print_health(id: &str, health: &Value) -> Result<bool> {
     if let activity @ Value::Object(_) = &health["Activity"] {
         let [purpose, reason, since] = ["Purpose", "Reason", "Since"].map(|field| text(&activity[field]));
         let state = if activity["Waiting"] == true { "waiting" } else { "under way" };
@@ -123,13 +141,11 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
         health["Conditions"].as_array().into_iter().flatten().filter(|condition| condition["Holds"] == false).collect();
     for condition in &broken {
         let [kind, since, reason, advice] = ["Type", "Since", "Reason", "Advice"].map(|field| text(&condition[field]));
+        // So that its commands can be pasted.
+        let advice = advice.replace(" ID", &format!(" {id}"));
         say!("\nnot {kind} since {since}: {reason}\n  {advice}")?;
     }
-    if broken.is_empty() { say!("\nnothing is wrong") } else { Ok(()) }
-}
-
-fn megabytes(bytes: &Value) -> String {
-    bytes.as_u64().map_or_else(|| "unknown".to_owned(), |bytes| format!("{} MB", bytes.div_ceil(1_000_000)))
+    Ok(broken.is_empty() && health["Healthy"] == true)
 }
 
 fn last_backup(backups: &Value) -> String {
@@ -172,10 +188,16 @@ fn missing(client: &Client, wait: &Wait) -> Result<Option<String>> {
             let reason = || broken.map_or_else(|| "it was not observed yet".to_owned(), |one| text(&one["Reason"]));
             Ok((health["Healthy"] != true).then(reason))
         }
+        State::Task => match last_change(client, &text(&client.instance(&wait.id)?["InstanceId"]))? {
+            Some(task) if task["LifeState"] == "failed" => {
+                bail!("{} failed at {}", text(&task["TaskType"]), trouble(client, &task)?)
+            }
+            task => Ok(task
+                .filter(|task| task["LifeState"] == "process")
+                .map(|task| format!("{} is under way", text(&task["TaskType"])))),
+        },
         State::Idle => {
-            let filters = json!([{ "Name": "resourceId", "Values": [wait.id] }]);
-            let answer = client.call("DescribeEtcdTasks", &json!({ "Filters": filters }))?;
-            let tasks = answer["Tasks"].as_array().cloned().unwrap_or_default();
+            let tasks = tasks(client, &text(&client.instance(&wait.id)?["InstanceId"]))?;
             let task = tasks.iter().find(|task| task["LifeState"] == "process");
             Ok(task.map(|task| format!("{} is under way", text(&task["TaskType"]))))
         }

@@ -19,7 +19,7 @@ use super::{
     Global,
     output::{say, tell},
 };
-use crate::{serve, settings::Flags, state, storage};
+use crate::{state, storage};
 
 /// Which snapshot, and by which settings.
 #[derive(Debug, clap::Args)]
@@ -117,7 +117,7 @@ fn on_the_host(
     work: impl AsyncFnOnce(Arc<StoredBackups>, Arc<dyn Store>) -> Result<()>,
 ) -> Result<()> {
     let dir = global.data_dir();
-    let settings = serve::settings(config, Flags { data_dir: Some(dir.clone()), ..Flags::default() })?;
+    let settings = global.settings(config)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         let state = state::open_present(&dir).await?;

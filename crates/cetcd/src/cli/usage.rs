@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     client::Client,
-    output::{Format, print, say, text},
+    output::{Format, items, print, say, text},
 };
 
 /// The most rows that one answer has.
@@ -52,16 +52,8 @@ pub fn run(client: &Client, usage: &Usage, format: Format) -> Result<()> {
     if let Some(id) = &usage.id {
         wanted.insert("InstanceIds".to_owned(), json!([id]));
     }
-    let mut answer = client.call("DescribeEtcdUsage", &Value::Object(wanted.clone()))?;
-    let mut rows = taken(&mut answer);
-    while !rows.is_empty() && rows.len().is_multiple_of(PAGE) {
-        wanted.insert("Offset".to_owned(), json!(rows.len()));
-        let more = taken(&mut client.call("DescribeEtcdUsage", &Value::Object(wanted.clone()))?);
-        if more.is_empty() {
-            break;
-        }
-        rows.extend(more);
-    }
+    let answer = client.pages("DescribeEtcdUsage", &Value::Object(wanted), "Usage", PAGE)?;
+    let rows = items(&answer["Usage"]);
     let cells = |row: &Value| COLUMNS.map(|column| text(&row[column])).to_vec();
     if usage.csv {
         say!("{}", COLUMNS.join(","))?;
@@ -76,13 +68,6 @@ pub fn run(client: &Client, usage: &Usage, format: Format) -> Result<()> {
     table.push(total);
     let data = json!({ "Usage": rows, "Total": answer["Total"], "Currency": answer["Currency"] });
     print(format, &data, &HEADINGS, table)
-}
-
-fn taken(answer: &mut Value) -> Vec<Value> {
-    match answer["Usage"].take() {
-        Value::Array(rows) => rows,
-        _ => Vec::new(),
-    }
 }
 
 /// A line of comma-separated values. A name may have commas, quotes, and for a spreadsheet the beginning of a formula.

@@ -16,7 +16,7 @@ pub struct Charging {
     /// Months that records of usage are kept, beside the current one.
     pub usage_months: u32,
     /// What DescribeEtcdUsage calculates costs by.
-    pub prices: PriceList,
+    pub prices: Prices,
 }
 
 /// What is done with a prepaid instance whose lease has ended.
@@ -30,35 +30,17 @@ pub enum OnExpiry {
     Isolate,
 }
 
-/// What a unit costs an hour; what is not named is free.
-#[derive(Debug, Clone, Default, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-pub struct PriceList {
-    /// The currency, such as CNY. Costs are shown only where one is named.
-    pub currency: String,
-    /// A member.
-    pub member: f64,
-    /// A core that a member may use.
-    pub cpu: f64,
-    /// A GiB of memory that a member may use.
-    pub memory_gib: f64,
-    /// A GB of a member's storage.
-    pub disk_gb: f64,
-    /// A GB of backups.
-    pub backup_gb: f64,
-}
-
 impl Default for Charging {
     fn default() -> Self {
-        Self { on_expiry: OnExpiry::default(), keep_days: 30, usage_months: 13, prices: PriceList::default() }
+        Self { on_expiry: OnExpiry::default(), keep_days: 30, usage_months: 13, prices: Prices::default() }
     }
 }
 
 impl Charging {
     /// How the API charges.
     pub fn charges(&self) -> Result<Charges> {
-        let PriceList { currency, member, cpu, memory_gib, disk_gb, backup_gb } = self.prices.clone();
-        let prices = Prices { currency, member, cpu, memory_gib, disk_gb, backup_gb };
+        let prices = self.prices.clone();
+        let Prices { member, cpu, memory_gib, disk_gb, backup_gb, .. } = prices;
         if [member, cpu, memory_gib, disk_gb, backup_gb].iter().any(|price| !price.is_finite() || *price < 0.0) {
             bail!("`charging.prices`: a price is a number that is not below 0");
         }

@@ -99,7 +99,9 @@ fn check_file(file: Option<&Path>, table: &Table) -> Result<()> {
 }
 
 /// Variables that are not for the service: those of the command line, passwords that are given by a variable's name, and those of tests.
-const OTHERS: [&str; 11] = [
+const OTHERS: [&str; 13] = [
+    "context",
+    "language",
     "endpoint",
     "ca_file",
     "root_password",

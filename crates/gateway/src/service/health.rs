@@ -20,6 +20,8 @@ use cetcd_core::{
 use super::{Service, lookup::time};
 use crate::{Context, Handler};
 
+const UPGRADE_FAILED: [&str; 2] = ["its last upgrade failed", "上一次升级失败"];
+
 impl Handler<DescribeEtcdHealth> for Service {
     /// Before the controller's first look nothing is known, and nothing is healthy.
     async fn handle(
@@ -49,11 +51,21 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
             let conditions = self.monitor.all_conditions(instance, context.now);
             let worst =
                 conditions.iter().filter(|condition| !condition.holds).max_by_key(|c| (c.severity(), Reverse(c.kind)));
+            // The instance is well with its former version, but its owner believes that it has another.
+            let is_abandoned =
+                self.view.status(&instance.id).is_some_and(|status| status.abandoned(&instance.spec).is_some());
+            let worst = match worst {
+                _ if is_abandoned && is_healthy(&conditions) => Some((Severity::Info, UPGRADE_FAILED)),
+                worst => worst.map(|worst| (worst.severity(), worst.kind.trouble())),
+            };
+            let backups = self.view.snapshots_of(&instance.id);
             EtcdHealthSummary {
                 instance_id: instance.id.to_string(),
                 healthy: is_healthy(&conditions),
-                severity: worst.map(|worst| worst.severity().as_str().to_owned()).unwrap_or_default(),
-                trouble: worst.map(|worst| context.language.of(worst.kind.trouble()).to_owned()).unwrap_or_default(),
+                severity: worst.map_or("", |(severity, _)| severity.as_str()).to_owned(),
+                trouble: worst.map_or("", |(_, trouble)| context.language.of(trouble)).to_owned(),
+                last_backup_at: backups.iter().filter(|one| one.is_good()).map(|one| one.taken_at()).max().map(time),
+                database_size: self.monitor.database_bytes(&instance.id),
             }
         };
         Ok(DescribeEtcdHealthSummaryResponse { instances: Some(found.iter().map(summary).collect()) })

@@ -27,7 +27,8 @@ pub struct Charging {
 }
 
 /// What each unit costs an hour.
-#[derive(Debug, Clone, Default, PartialEq)]
+#[derive(Debug, Clone, Default, PartialEq, serde::Deserialize)]
+#[serde(default, deny_unknown_fields)]
 pub struct Prices {
     /// The currency; empty where nothing has a price.
     pub currency: String,

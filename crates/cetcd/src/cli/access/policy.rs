@@ -66,7 +66,7 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
             let document = text(&answer["PolicyDocument"]);
             match format {
                 Format::Table => say!("{document}"),
-                Format::Json | Format::Yaml => print_data(format, &serde_json::from_str(&document)?),
+                Format::Json | Format::Yaml | Format::Name => print_data(format, &serde_json::from_str(&document)?),
             }
         }
         Policies::Delete { name } => {

@@ -128,7 +128,10 @@ pub fn run_keys(client: &Client, command: &Keys, format: Format) -> Result<()> {
 /// Prints a new key pair as the environment of other clients has it.
 fn show_key(format: Format, id: &Value, secret: &Value) -> Result<()> {
     match format {
-        Format::Table => say!("TENCENTCLOUD_SECRET_ID={}\nTENCENTCLOUD_SECRET_KEY={}", text(id), text(secret))?,
+        // The secret is shown only this once.
+        Format::Table | Format::Name => {
+            say!("TENCENTCLOUD_SECRET_ID={}\nTENCENTCLOUD_SECRET_KEY={}", text(id), text(secret))?;
+        }
         Format::Json | Format::Yaml => print_data(format, &json!({ "SecretId": id, "SecretKey": secret }))?,
     }
     tell!("the secret is not shown again");

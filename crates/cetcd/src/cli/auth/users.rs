@@ -185,14 +185,5 @@ fn joined(list: &Value, shown: impl Fn(&Value) -> String) -> String {
 
 /// All that an action lists of an instance, from every page.
 fn listed(client: &Client, action: &str, field: &str, id: &str) -> Result<Vec<Value>> {
-    let mut all = Vec::new();
-    loop {
-        let mut answer = client.call(action, &json!({ "InstanceId": id, "Offset": all.len() }))?;
-        let Value::Array(list) = answer[field].take() else { return Ok(all) };
-        let is_last = list.len() < PAGE;
-        all.extend(list);
-        if is_last {
-            return Ok(all);
-        }
-    }
+    client.list(action, &json!({ "InstanceId": id }), field, PAGE)
 }

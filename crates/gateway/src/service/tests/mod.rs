@@ -21,6 +21,7 @@ mod inspect;
 mod instances;
 mod internet;
 mod metrics;
+mod operations;
 mod policies;
 mod prometheus;
 mod quota;

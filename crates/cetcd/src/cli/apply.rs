@@ -1,0 +1,153 @@
+//! `cetcd apply` and `cetcd diff`: instances as a file describes them. An instance is found by its name, and never deleted.
+
+mod plan;
+
+use std::{io, path::PathBuf, process::ExitCode, time::Duration};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_api::{
+    Action, Input,
+    actions::{CreateEtcdInstance, ModifyEtcdSettings},
+    decode,
+};
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use self::plan::{AT_CREATION, Difference, Plan, compare, split};
+use super::{
+    Exit,
+    change::{Wait, change},
+    client::Client,
+    create, names,
+    output::{Format, print, tell, text},
+};
+
+/// Names the file.
+#[derive(Debug, clap::Args)]
+pub struct Apply {
+    /// YAML or JSON, a document for each instance, with the fields of CreateEtcdInstance and ModifyEtcdSettings; - for stdin
+    #[arg(long, short)]
+    file: PathBuf,
+    /// Stop waiting for a change after so many seconds; it continues
+    #[arg(long, default_value_t = 600)]
+    timeout: u64,
+}
+
+/// One document, checked against the service.
+struct Checked {
+    document: Value,
+    /// The parameters of its creation, where there is no such instance.
+    creation: Option<Value>,
+    plan: Plan,
+}
+
+/// Prints what `apply` would change.
+pub fn diff(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode> {
+    let all = checked(client, apply, format)?;
+    Ok(if all.iter().all(|one| one.plan.differences.is_empty()) { ExitCode::SUCCESS } else { Exit::Differs.into() })
+}
+
+/// Checks every document, then makes the changes one after another.
+pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<()> {
+    for Checked { document, creation, mut plan } in checked(client, apply, format)? {
+        if let Some(creation) = creation {
+            let id = text(&client.call("CreateEtcdInstance", &creation)?["InstanceId"]);
+            create::watch(client, &id, Duration::from_secs(apply.timeout))?;
+            plan = compare(&split(&document).1, &in_force(client, &client.instance(&id)?)?)?;
+        }
+        for (action, parameters) in &plan.requests {
+            change(client, action, &text(&parameters["InstanceId"]), parameters, &Wait::at_most(apply.timeout))?;
+        }
+    }
+    Ok(())
+}
+
+fn checked(client: &Client, apply: &Apply, format: Format) -> Result<Vec<Checked>> {
+    let documents = read(apply).with_context(|| format!("{} cannot be used", apply.file.display()))?;
+    let instances = names::instances(client, &json!({}))?;
+    let (mut all, mut data, mut rows) = (Vec::new(), Vec::new(), Vec::new());
+    for document in documents {
+        let name = text(&document["Name"]);
+        let one = check(client, document, &instances).with_context(|| format!("nothing was changed: {name}"))?;
+        let differences = &one.plan.differences;
+        rows.extend(differences.iter().map(|it| vec![name.clone(), it.field.clone(), text(&it.from), text(&it.to)]));
+        data.push(json!({ "Name": name, "New": one.creation.is_some(), "Differences": differences }));
+        all.push(one);
+    }
+    if rows.is_empty() && format == Format::Table {
+        tell!("nothing differs");
+    } else {
+        print(format, &Value::Array(data), &["instance", "field", "from", "to"], rows)?;
+    }
+    Ok(all)
+}
+
+fn read(apply: &Apply) -> Result<Vec<Value>> {
+    let source = if apply.file.as_os_str() == "-" {
+        io::read_to_string(io::stdin())?
+    } else {
+        std::fs::read_to_string(&apply.file)?
+    };
+    let mut all: Vec<Value> = Vec::new();
+    for document in serde_yaml::Deserializer::from_str(source.trim_start_matches('\u{feff}')) {
+        let document = Value::deserialize(document)?;
+        if document.is_null() {
+            continue;
+        }
+        ensure!(document["Name"].is_string(), "document {} has no `Name`", all.len() + 1);
+        ensure!(
+            all.iter().all(|other| other["Name"] != document["Name"]),
+            "two documents have the Name {}",
+            document["Name"]
+        );
+        all.push(document);
+    }
+    ensure!(!all.is_empty(), "it describes no instance; the least is `Name: orders`");
+    Ok(all)
+}
+
+fn check(client: &Client, document: Value, instances: &[Value]) -> Result<Checked> {
+    let (creation, mut settings) = split(&document);
+    let creation = create::completed(client, creation)?;
+    // A misspelt field is an error, also where nothing would be sent.
+    settings["InstanceId"] = json!("etcd-abcd1234");
+    decodes::<ModifyEtcdSettings>(&settings)?;
+    decodes::<CreateEtcdInstance>(&creation)?;
+    match instances.iter().filter(|instance| instance["Name"] == document["Name"]).collect::<Vec<_>>()[..] {
+        [] => {
+            client.check("CreateEtcdInstance", &creation)?;
+            let new = Difference { field: "Name".to_owned(), from: Value::Null, to: document["Name"].clone() };
+            Ok(Checked {
+                document,
+                creation: Some(creation),
+                plan: Plan { differences: vec![new], requests: Vec::new() },
+            })
+        }
+        [instance] => {
+            let (id, in_force) = (text(&instance["InstanceId"]), in_force(client, instance)?);
+            ensure!(in_force["Applied"] == true, "a change is under way; `cetcd wait {id} --for task` waits for it");
+            for (path, command) in AT_CREATION.iter().filter(|(path, _)| document.pointer(path).is_some()) {
+                tell!("{id}: {} counts at the creation only; `{command}` changes it", &path[1..]);
+            }
+            let plan = compare(&document, &in_force)?;
+            plan.requests.iter().try_for_each(|(action, parameters)| client.check(action, parameters))?;
+            Ok(Checked { document, creation: None, plan })
+        }
+        _ => bail!("several instances have that name; rename one with `cetcd modify ID --name NAME`"),
+    }
+}
+
+fn decodes<A: Action>(parameters: &Value) -> Result<()> {
+    decode::<A>(Input::Json(&serde_json::to_vec(parameters)?))?;
+    Ok(())
+}
+
+/// All that is compared, in one object.
+fn in_force(client: &Client, instance: &Value) -> Result<Value> {
+    let about = json!({ "InstanceId": instance["InstanceId"] });
+    let (configuration, charge) =
+        (client.call("DescribeEtcdConfiguration", &about)?, client.call("DescribeEtcdCharge", &about)?);
+    let version = json!({ "EtcdVersion": instance["Version"] });
+    let parts = [instance, &configuration, &configuration["SecuritySettings"], &charge, &version];
+    Ok(parts.into_iter().filter_map(Value::as_object).flat_map(Clone::clone).collect())
+}

@@ -1,0 +1,217 @@
+//! `cetcd doctor`: whether the host is fit for etcd, and whether the service has what it needs.
+
+use std::{
+    fs,
+    io::Write,
+    net::TcpListener,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_core::{advisory, condition::Severity};
+use cetcd_etcd::Installer;
+use cetcd_store::state::STORE_FILE;
+use serde_json::{Value, json};
+
+use super::{
+    Exit, Global,
+    client::Client,
+    output::{items, print, text},
+};
+use crate::{advisories, disks, serve, settings::Settings, state, storage::storage};
+
+/// What etcd asks of a disk: 99 of 100 writes to its log are durable within this.
+const SYNC: Duration = Duration::from_millis(10);
+/// How long the disk is measured at most.
+const MEASURING: Duration = Duration::from_secs(3);
+/// How long the storage of backups may take to answer.
+const STORAGE: Duration = Duration::from_secs(15);
+
+/// Names the settings.
+#[derive(Debug, clap::Args)]
+pub struct Doctor {
+    /// File with the settings of the service
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+/// What a check found, where it did not fail.
+enum Found {
+    Well(String),
+    Warning(String),
+}
+
+impl Found {
+    /// `seen`, with the advice where it is not well.
+    fn of(is_well: bool, seen: String, advice: &str) -> Self {
+        if is_well { Self::Well(seen) } else { Self::Warning(format!("{seen}; {advice}")) }
+    }
+}
+
+/// Prints every check.
+pub fn run(global: &Global, doctor: &Doctor) -> Result<ExitCode> {
+    let all = checks(global, doctor)?;
+    let rows = all.iter().map(|check| ["Name", "State", "Finding"].map(|field| text(&check[field])).to_vec());
+    print(global.output, &json!(all), &["check", "state", "finding"], rows.collect())?;
+    Ok(if all.iter().any(|check| check["State"] == "failed") { Exit::Differs.into() } else { ExitCode::SUCCESS })
+}
+
+/// Makes every check. One that cannot be made has failed.
+pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
+    let settings = global.settings(doctor.config.as_deref())?;
+    let dir = std::path::absolute(&settings.data_dir)?;
+    // Before the first start, the disk that it will be on.
+    let on_disk = dir.ancestors().find(|folder| folder.exists()).unwrap_or(&dir);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let all = [
+        ("host", host()),
+        ("clock", clock(&dir)),
+        ("limits", limits(&settings)),
+        ("disk space", space(&settings, on_disk)),
+        ("disk speed", speed(on_disk)),
+        ("store", runtime.block_on(store(&dir))),
+        ("backups", runtime.block_on(backups(&settings, &dir))),
+        ("versions", versions(&settings)),
+        ("ports", ports()),
+        ("service", service(&Global { data_dir: Some(dir.clone()), ..global.clone() }, &settings)),
+    ];
+    let shown = |(name, found): (&str, Result<Found>)| {
+        let (state, finding) = match found {
+            Ok(Found::Well(seen)) => ("ok", seen),
+            Ok(Found::Warning(seen)) => ("warning", seen),
+            Err(error) => ("failed", format!("{error:#}")),
+        };
+        json!({ "Name": name, "State": state, "Finding": finding })
+    };
+    Ok(all.map(shown).into())
+}
+
+/// The words after `label` in a file of the kernel.
+fn kernel_line(file: &str, label: &str) -> Result<Vec<String>> {
+    let all = fs::read_to_string(file).with_context(|| format!("cannot read {file}"))?;
+    let line =
+        all.lines().find_map(|line| line.strip_prefix(label)).with_context(|| format!("{file} has no {label}"))?;
+    Ok(line.split_whitespace().map(str::to_owned).collect())
+}
+
+fn host() -> Result<Found> {
+    let cores = std::thread::available_parallelism()?;
+    let mib = kernel_line("/proc/meminfo", "MemAvailable:")?.first().context("no figure")?.parse::<u64>()? / 1024;
+    Ok(Found::of(
+        mib >= 512,
+        format!("{cores} cores, {mib} MiB of memory available"),
+        "the kernel ends members when it runs out",
+    ))
+}
+
+fn clock(dir: &Path) -> Result<Found> {
+    if let Ok(written) = fs::metadata(dir.join(STORE_FILE)).and_then(|file| file.modified()) {
+        let ahead = written.elapsed().err().map_or(0, |future| future.duration().as_secs());
+        ensure!(
+            ahead < 60,
+            "the store was written {ahead} s in the future: the clock was set back; check `timedatectl`"
+        );
+    }
+    let asked =
+        std::process::Command::new("timedatectl").args(["show", "--property=NTPSynchronized", "--value"]).output();
+    let advice = "keep it right with NTP: signatures and certificates depend on it";
+    Ok(match asked.map(|answer| answer.stdout).unwrap_or_default().trim_ascii() {
+        b"yes" => Found::Well("it is synchronized".to_owned()),
+        b"no" => Found::Warning(format!("it is not synchronized; {advice}")),
+        _ => Found::Warning(format!("`timedatectl` does not say whether it is synchronized; {advice}")),
+    })
+}
+
+fn limits(settings: &Settings) -> Result<Found> {
+    let hard = kernel_line("/proc/self/limits", "Max open files")?.get(1).cloned().context("no figure")?;
+    // The endpoint has two descriptors for each client.
+    let is_enough = hard.parse::<usize>().ok().is_none_or(|most| most / 2 >= settings.limits.connections_per_instance);
+    let advice =
+        "that is too few for `limits.connections_per_instance`: raise `ulimit -Hn`, or LimitNOFILE of the unit";
+    Ok(Found::of(is_enough, format!("a process of this shell may open {hard} files"), advice))
+}
+
+fn space(settings: &Settings, dir: &Path) -> Result<Found> {
+    let all = cetcd_runtime::process::look(&disks::places(settings, dir));
+    let least = all.iter().map(|disk| disk.room.free).min().context("no file system could be examined")?;
+    match all.iter().filter_map(|disk| disk.trouble(settings.monitor.low_disk())).max_by_key(|(severity, _)| *severity)
+    {
+        Some((Severity::Critical, fact)) => bail!("{}; members end when they cannot write", fact.english()),
+        Some((_, fact)) => Ok(Found::Warning(fact.english())),
+        None => Ok(Found::Well(format!("{} MiB are free", least >> 20))),
+    }
+}
+
+fn speed(dir: &Path) -> Result<Found> {
+    let mut file = tempfile::tempfile_in(dir).with_context(|| format!("cannot write to {}", dir.display()))?;
+    let (began, mut took) = (Instant::now(), Vec::new());
+    while took.is_empty() || (took.len() < 200 && began.elapsed() < MEASURING) {
+        let write = Instant::now();
+        file.write_all(&[0xe7; 4096])?;
+        file.sync_data()?;
+        took.push(write.elapsed());
+    }
+    took.sort();
+    let p99 = took[took.len() * 99 / 100];
+    let seen = format!("fdatasync takes {p99:.1?} at the 99th percentile");
+    Ok(Found::of(p99 <= SYNC, seen, "etcd needs 10ms: use a faster disk, or one of its own"))
+}
+
+async fn store(dir: &Path) -> Result<Found> {
+    if fs::read_dir(dir)
+        .map_or_else(|error| error.kind() == std::io::ErrorKind::NotFound, |mut all| all.next().is_none())
+    {
+        return Ok(Found::Warning(format!("{} has none yet; `cetcd serve` makes it", dir.display())));
+    }
+    state::open_present(dir).await?;
+    Ok(Found::Well("it opens with its master key".to_owned()))
+}
+
+async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
+    if settings.backup.url.is_none() {
+        return Ok(Found::Warning("they are in the data directory, and are lost with it; set `backup.url`".to_owned()));
+    }
+    let listed = tokio::time::timeout(STORAGE, storage(settings, dir)?.list("doctor/")).await;
+    listed.context("the storage of `backup.url` does not answer")??;
+    Ok(Found::Well("the storage of `backup.url` can be listed".to_owned()))
+}
+
+fn versions(settings: &Settings) -> Result<Found> {
+    let Some(newest) = serve::versions(settings)?.installed().into_iter().max() else {
+        ensure!(
+            settings.etcd.download,
+            "none is installed, and `etcd.download` is off; `cetcd versions import BUNDLE` brings some"
+        );
+        return Ok(Found::Warning("none is installed; the first instance downloads one".to_owned()));
+    };
+    let (against, _) = advisory::against(&advisories::load(&settings.etcd.dir()?), &newest);
+    Ok(Found::of(against.is_empty(), format!("the newest that is installed is {newest}"), &against.english()))
+}
+
+/// Members have loopback addresses of their own: only what listens on every address is in their way.
+fn ports() -> Result<Found> {
+    for port in [2379, 2380] {
+        let advice = || format!("members cannot listen at port {port}; `ss -ltnp sport = {port}` shows what takes it");
+        TcpListener::bind((std::net::Ipv4Addr::new(127, 255, rand::random(), 254), port)).with_context(advice)?;
+    }
+    Ok(Found::Well("members can listen at 2379 and 2380".to_owned()))
+}
+
+fn service(global: &Global, settings: &Settings) -> Result<Found> {
+    if !settings.data_dir.join(STORE_FILE).exists() {
+        let listen = settings.listen;
+        TcpListener::bind(listen)
+            .with_context(|| format!("it cannot listen at {listen}; choose another with --listen"))?;
+        return Ok(Found::Warning(format!("it was not started yet; {listen} is free for it")));
+    }
+    let answer = Client::open(global)?.call("DescribeEtcdHealthSummary", &json!({}))?;
+    let all = items(&answer["Instances"]);
+    let well = all.iter().filter(|one| one["Healthy"] == true).count();
+    Ok(Found::of(
+        well == all.len(),
+        format!("it answers, and {well} of {} instances are well", all.len()),
+        "see `cetcd status`",
+    ))
+}

@@ -1,0 +1,106 @@
+//! `cetcd pause`, `resume`, `restart`, `move-leader`, `defrag` and `compact`.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use serde_json::json;
+
+use super::{
+    change::{Wait, change},
+    client::Client,
+    output::{items, tell},
+};
+
+/// Between two looks at whether a pause is in force.
+const LOOK: Duration = Duration::from_millis(100);
+/// A step that has begun is completed before a pause, and the longest take minutes.
+const LONGEST_STEP: Duration = Duration::from_secs(600);
+
+/// What an operator does by hand.
+#[derive(Debug, clap::Subcommand)]
+pub enum Operate {
+    /// Stop healing and changing an instance while you work on it
+    Pause {
+        /// Name or ID of the instance
+        id: String,
+        /// Why, for the next person
+        #[arg(long)]
+        note: Option<String>,
+    },
+    /// End the pause of an instance
+    Resume {
+        /// Name or ID of the instance
+        id: String,
+    },
+    /// Restart one member, or all of them one after another
+    Restart(OnMember),
+    /// Transfer leadership to one member, or to any other
+    MoveLeader(OnMember),
+    /// Defragment one member, or all of them one after another
+    Defrag(OnMember),
+    /// Drop the history of keys before the current revision
+    Compact {
+        /// Name or ID of the instance
+        id: String,
+        #[command(flatten)]
+        wait: Wait,
+    },
+}
+
+/// An operation that may name a member.
+#[derive(Debug, clap::Args)]
+pub struct OnMember {
+    /// Name or ID of the instance, or the name of a member
+    id: String,
+    /// Number or name of the member
+    member: Option<String>,
+    #[command(flatten)]
+    wait: Wait,
+}
+
+/// Asks for it, and waits for its outcome.
+pub fn run(client: &Client, command: &Operate) -> Result<()> {
+    let on_member = |action, on: &OnMember| {
+        let (id, member) = super::names::member(&on.id, on.member.as_deref());
+        change(client, action, id, &json!({ "InstanceId": id, "Member": member }), &on.wait)
+    };
+    match command {
+        Operate::Restart(on) => on_member("RestartEtcdMembers", on),
+        Operate::MoveLeader(on) => on_member("MoveEtcdLeader", on),
+        Operate::Defrag(on) => on_member("DefragmentEtcdMembers", on),
+        Operate::Compact { id, wait } => change(client, "CompactEtcdHistory", id, &json!({ "InstanceId": id }), wait),
+        Operate::Pause { id, note } => {
+            client.call("PauseEtcdInstance", &json!({ "InstanceId": id, "Note": note }))?;
+            until_paused(client, id, true)?;
+            tell!("{id} is paused: nothing is healed until `cetcd resume {id}`");
+            Ok(())
+        }
+        Operate::Resume { id } => {
+            client.call("ResumeEtcdInstance", &json!({ "InstanceId": id }))?;
+            until_paused(client, id, false)?;
+            tell!("{id} is managed again");
+            Ok(())
+        }
+    }
+}
+
+/// Waits until the controller itself says so.
+fn until_paused(client: &Client, id: &str, is_paused: bool) -> Result<()> {
+    let began = Instant::now();
+    for look in 0.. {
+        let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": id }))?;
+        if items(&health["Conditions"]).iter().any(|one| one["Type"] == "Managed" && one["Holds"] == false) == is_paused
+        {
+            break;
+        }
+        if look == 10 {
+            tell!("waiting for the step that is under way");
+        }
+        ensure!(
+            began.elapsed() < LONGEST_STEP,
+            "the request is accepted and not in force yet; `cetcd status {id}` says why"
+        );
+        std::thread::park_timeout(LOOK);
+    }
+    Ok(())
+}

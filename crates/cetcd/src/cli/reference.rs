@@ -1,0 +1,34 @@
+//! What the code declares, as data: `scripts/docs` makes the reference pages and the runbooks of it.
+
+use anyhow::Result;
+use cetcd_core::{condition::ConditionKind, event::EventKind};
+use clap::Command;
+use serde_json::{Value, json};
+
+use super::{
+    help,
+    output::{Format, print_data},
+};
+
+/// Prints it.
+pub fn print() -> Result<()> {
+    let condition = |kind: ConditionKind| json!({ "Name": kind.as_str(), "Alert": kind.alert(), "Severity": kind.severity(), "Trouble": kind.trouble(), "Advice": kind.advice() });
+    let event = |kind: &EventKind| json!({ "Name": kind.as_str(), "Meaning": kind.meaning() });
+    let all = json!({
+        "Conditions": ConditionKind::ALL.map(condition).to_vec(),
+        "Events": EventKind::ALL.iter().map(event).collect::<Vec<_>>(),
+        "Commands": commands(&help::command(), "cetcd"),
+    });
+    print_data(Format::Json, &all)
+}
+
+/// The help of a command and of all below it. Options that all have are shown with the first only.
+fn commands(command: &Command, path: &str) -> Vec<Value> {
+    let own = command.clone().bin_name(path).term_width(100).disable_help_subcommand(true);
+    let help = own
+        .mut_args(|argument| if argument.get_env().is_some() { argument.hide_env_values(true) } else { argument })
+        .render_help();
+    let below = command.get_subcommands().filter(|one| !one.is_hide_set());
+    let below = below.flat_map(|one| commands(one, &format!("{path} {}", one.get_name())));
+    std::iter::once(json!({ "Name": path, "Help": help.to_string() })).chain(below).collect()
+}
