@@ -2,10 +2,11 @@ import { QueryClient, QueryClientProvider } from '@tanstack/react-query'
 import { RouterProvider } from '@tanstack/react-router'
 import { StrictMode } from 'react'
 import { createRoot } from 'react-dom/client'
+import { BASE } from './api/base'
 import { ApiError } from './api/client'
 import { announce } from './i18n'
 import { createConsoleRouter } from './router'
-import { currentSession, subscribe } from './session'
+import { currentSession, joinTabs, subscribe } from './session'
 import './styles/index.css'
 import { applyTheme } from './theme'
 
@@ -44,10 +45,12 @@ window.addEventListener('vite:preloadError', (event) => {
   location.reload()
 })
 
-createRoot(document.getElementById('root')!).render(
-  <StrictMode>
-    <QueryClientProvider client={queries}>
-      <RouterProvider router={router} />
-    </QueryClientProvider>
-  </StrictMode>,
+void joinTabs(BASE).then(() =>
+  createRoot(document.getElementById('root')!).render(
+    <StrictMode>
+      <QueryClientProvider client={queries}>
+        <RouterProvider router={router} />
+      </QueryClientProvider>
+    </StrictMode>,
+  ),
 )

@@ -54,7 +54,7 @@ const instances = createRoute({
   component: InstancesPage,
   validateSearch: (search): ListSearch => {
     const text = (name: string) => (typeof search[name] === 'string' && search[name] ? { [name]: search[name] } : {})
-    return { ...text('q'), ...text('status'), ...text('vpc') }
+    return { ...text('q'), ...text('status'), ...text('vpc'), ...text('health'), ...text('order') }
   },
 })
 
@@ -62,6 +62,7 @@ const create = createRoute({
   getParentRoute: () => shell,
   path: '/instances/new',
   component: lazyRouteComponent(() => import('./pages/create/CreatePage'), 'CreatePage'),
+  validateSearch: (search): { step?: number } => (Number.isInteger(search['step']) ? { step: Number(search['step']) } : {}),
 })
 
 const instance = createRoute({
@@ -116,6 +117,12 @@ const events = createRoute({
     typeof search['level'] === 'string' && search['level'] ? { level: search['level'] } : {},
 })
 
+const logs = createRoute({
+  getParentRoute: () => instance,
+  path: 'logs',
+  component: lazyRouteComponent(() => import('./pages/instance/Logs'), 'Logs'),
+})
+
 const snapshots = createRoute({
   getParentRoute: () => instance,
   path: 'snapshots',
@@ -166,7 +173,7 @@ const tree = root.addChildren([
     home,
     instances,
     create,
-    instance.addChildren([overview, metrics, configuration, access, keys, snapshots, instanceTasks, events]),
+    instance.addChildren([overview, metrics, configuration, access, keys, snapshots, instanceTasks, events, logs]),
     tasks,
     audit,
     users,

@@ -1,5 +1,6 @@
 // Who is signed in. The key pair lives as long as the tab: in sessionStorage, or in memory alone where the user wants
-// that or the browser has no storage. It is sent nowhere; only signatures are.
+// that or the browser has no storage. It is sent nowhere; only signatures are. A new tab of the console gets it from
+// one that is open, so it is never in storage that outlasts the tabs.
 
 import { useSyncExternalStore } from 'react'
 import { forgetKey, type KeyPair } from './api/sign'
@@ -19,6 +20,35 @@ const listeners = new Set<() => void>()
 let session: Session | undefined = restore()
 let kept = session !== undefined
 let why: SignedOut = 'never'
+
+/** What tabs say to each other. */
+interface Message {
+  wanted?: true
+  given?: Session
+  /** The SecretId that is signed out. */
+  ended?: string
+  reason?: SignedOut
+}
+
+/** Milliseconds that a new tab waits for an answer of the others. */
+const ASKING = 150
+let tabs: BroadcastChannel | undefined
+
+/** Shares the sign-in with the other tabs of the console at `base`. Resolves once one has given it, or none did in time. */
+export function joinTabs(base: string): Promise<void> {
+  const channel = (tabs = new BroadcastChannel(`${KEY}:${base}`))
+  return new Promise((resolve) => {
+    channel.onmessage = ({ data }: MessageEvent<Message>) => {
+      if (data.wanted && session && kept) channel.postMessage({ given: session } satisfies Message)
+      if (data.ended && data.ended === session?.secretId) signOut(data.reason ?? 'left')
+      if (data.given && !session && why === 'never') signIn(data.given, true)
+      if (session) resolve()
+    }
+    if (session) return resolve()
+    channel.postMessage({ wanted: true } satisfies Message)
+    setTimeout(resolve, ASKING)
+  })
+}
 
 function restore(): Session | undefined {
   try {
@@ -70,6 +100,7 @@ export function signIn(next: Session, keep: boolean): void {
 
 export function signOut(reason: SignedOut): void {
   if (!session) return
+  tabs?.postMessage({ ended: session.secretId, reason } satisfies Message)
   session = undefined
   why = reason
   forgetKey()

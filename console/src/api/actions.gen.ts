@@ -153,6 +153,15 @@ export interface CancelEtcdTaskResponse {
   RequestId: string
 }
 
+export interface CompactEtcdHistoryRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface CompactEtcdHistoryResponse {
+  RequestId: string
+}
+
 export interface CreateAccessKeyRequest {
   TargetUin?: number | null
   DryRun?: boolean | null
@@ -240,6 +249,16 @@ export interface CreateRoleRequest {
 
 export interface CreateRoleResponse {
   RoleId: string
+  RequestId: string
+}
+
+export interface DefragmentEtcdMembersRequest {
+  InstanceId: string
+  Member?: string | null
+  DryRun?: boolean | null
+}
+
+export interface DefragmentEtcdMembersResponse {
   RequestId: string
 }
 
@@ -422,6 +441,11 @@ export interface DescribeEtcdConfigurationResponse {
   ElectionTimeout: number
   AutoCompactionSettings?: EtcdAutoCompactionSettings | null
   SecuritySettings?: EtcdSecuritySettings | null
+  Size: number
+  SubnetIds: string[]
+  ServiceSubnetId: string
+  MaintenanceWindow: string
+  AutoUpgrade: string
   RequestId: string
 }
 
@@ -515,6 +539,19 @@ export interface DescribeEtcdKeysResponse {
   Count: number
   Next?: string | null
   Revision: number
+  RequestId: string
+}
+
+export interface DescribeEtcdMemberLogRequest {
+  InstanceId: string
+  Member: string
+  From?: number | null
+  Limit?: number | null
+}
+
+export interface DescribeEtcdMemberLogResponse {
+  Lines: string[]
+  Next: number
   RequestId: string
 }
 
@@ -1016,6 +1053,8 @@ export interface ModifyEtcdSettingsRequest {
   SnapshotCount?: number | null
   HeartbeatInterval?: number | null
   ElectionTimeout?: number | null
+  MaintenanceWindow?: string | null
+  AutoUpgrade?: string | null
   DryRun?: boolean | null
 }
 
@@ -1048,11 +1087,31 @@ export interface ModifyEtcdSnapshotRetentionResponse {
   RequestId: string
 }
 
+export interface MoveEtcdLeaderRequest {
+  InstanceId: string
+  Member?: string | null
+  DryRun?: boolean | null
+}
+
+export interface MoveEtcdLeaderResponse {
+  RequestId: string
+}
+
 export type OpenEtcdEventStreamRequest = Record<string, never>
 
 export interface OpenEtcdEventStreamResponse {
   Ticket: string
   Path: string
+  RequestId: string
+}
+
+export interface PauseEtcdInstanceRequest {
+  InstanceId: string
+  Note?: string | null
+  DryRun?: boolean | null
+}
+
+export interface PauseEtcdInstanceResponse {
   RequestId: string
 }
 
@@ -1098,6 +1157,16 @@ export interface ResizeEtcdInstanceResponse {
   RequestId: string
 }
 
+export interface RestartEtcdMembersRequest {
+  InstanceId: string
+  Member?: string | null
+  DryRun?: boolean | null
+}
+
+export interface RestartEtcdMembersResponse {
+  RequestId: string
+}
+
 export interface RestoreEtcdSnapshotRequest {
   InstanceId: string
   SnapshotName: string
@@ -1108,6 +1177,15 @@ export interface RestoreEtcdSnapshotRequest {
 
 export interface RestoreEtcdSnapshotResponse {
   InstanceId: string
+  RequestId: string
+}
+
+export interface ResumeEtcdInstanceRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface ResumeEtcdInstanceResponse {
   RequestId: string
 }
 
@@ -1258,6 +1336,7 @@ export interface Actions {
   AttachRolePolicy: { request: AttachRolePolicyRequest; response: AttachRolePolicyResponse }
   AttachUserPolicy: { request: AttachUserPolicyRequest; response: AttachUserPolicyResponse }
   CancelEtcdTask: { request: CancelEtcdTaskRequest; response: CancelEtcdTaskResponse }
+  CompactEtcdHistory: { request: CompactEtcdHistoryRequest; response: CompactEtcdHistoryResponse }
   CreateAccessKey: { request: CreateAccessKeyRequest; response: CreateAccessKeyResponse }
   CreateEtcdInstance: { request: CreateEtcdInstanceRequest; response: CreateEtcdInstanceResponse }
   CreateEtcdSnapshot: { request: CreateEtcdSnapshotRequest; response: CreateEtcdSnapshotResponse }
@@ -1265,6 +1344,7 @@ export interface Actions {
   CreateGroup: { request: CreateGroupRequest; response: CreateGroupResponse }
   CreatePolicy: { request: CreatePolicyRequest; response: CreatePolicyResponse }
   CreateRole: { request: CreateRoleRequest; response: CreateRoleResponse }
+  DefragmentEtcdMembers: { request: DefragmentEtcdMembersRequest; response: DefragmentEtcdMembersResponse }
   DeleteAccessKey: { request: DeleteAccessKeyRequest; response: DeleteAccessKeyResponse }
   DeleteEtcdInstance: { request: DeleteEtcdInstanceRequest; response: DeleteEtcdInstanceResponse }
   DeleteEtcdPrometheus: { request: DeleteEtcdPrometheusRequest; response: DeleteEtcdPrometheusResponse }
@@ -1290,6 +1370,7 @@ export interface Actions {
   DescribeEtcdInstances: { request: DescribeEtcdInstancesRequest; response: DescribeEtcdInstancesResponse }
   DescribeEtcdInternet: { request: DescribeEtcdInternetRequest; response: DescribeEtcdInternetResponse }
   DescribeEtcdKeys: { request: DescribeEtcdKeysRequest; response: DescribeEtcdKeysResponse }
+  DescribeEtcdMemberLog: { request: DescribeEtcdMemberLogRequest; response: DescribeEtcdMemberLogResponse }
   DescribeEtcdMembers: { request: DescribeEtcdMembersRequest; response: DescribeEtcdMembersResponse }
   DescribeEtcdMetrics: { request: DescribeEtcdMetricsRequest; response: DescribeEtcdMetricsResponse }
   DescribeEtcdPrometheus: { request: DescribeEtcdPrometheusRequest; response: DescribeEtcdPrometheusResponse }
@@ -1337,12 +1418,16 @@ export interface Actions {
   ModifyEtcdSettings: { request: ModifyEtcdSettingsRequest; response: ModifyEtcdSettingsResponse }
   ModifyEtcdSnapshotPolicy: { request: ModifyEtcdSnapshotPolicyRequest; response: ModifyEtcdSnapshotPolicyResponse }
   ModifyEtcdSnapshotRetention: { request: ModifyEtcdSnapshotRetentionRequest; response: ModifyEtcdSnapshotRetentionResponse }
+  MoveEtcdLeader: { request: MoveEtcdLeaderRequest; response: MoveEtcdLeaderResponse }
   OpenEtcdEventStream: { request: OpenEtcdEventStreamRequest; response: OpenEtcdEventStreamResponse }
+  PauseEtcdInstance: { request: PauseEtcdInstanceRequest; response: PauseEtcdInstanceResponse }
   RecoverEtcdInstance: { request: RecoverEtcdInstanceRequest; response: RecoverEtcdInstanceResponse }
   RemoveUserFromGroup: { request: RemoveUserFromGroupRequest; response: RemoveUserFromGroupResponse }
   RenewEtcdInstance: { request: RenewEtcdInstanceRequest; response: RenewEtcdInstanceResponse }
   ResizeEtcdInstance: { request: ResizeEtcdInstanceRequest; response: ResizeEtcdInstanceResponse }
+  RestartEtcdMembers: { request: RestartEtcdMembersRequest; response: RestartEtcdMembersResponse }
   RestoreEtcdSnapshot: { request: RestoreEtcdSnapshotRequest; response: RestoreEtcdSnapshotResponse }
+  ResumeEtcdInstance: { request: ResumeEtcdInstanceRequest; response: ResumeEtcdInstanceResponse }
   RevokeEtcdCertificate: { request: RevokeEtcdCertificateRequest; response: RevokeEtcdCertificateResponse }
   RotateEtcdCredentials: { request: RotateEtcdCredentialsRequest; response: RotateEtcdCredentialsResponse }
   SetEtcdRole: { request: SetEtcdRoleRequest; response: SetEtcdRoleResponse }

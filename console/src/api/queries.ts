@@ -91,6 +91,16 @@ export function useHealth(id: string) {
   return useRead('DescribeEtcdHealth', { InstanceId: id }, { interval: 3000 })
 }
 
+/** How one instance is, or every one, in a line each. */
+export function useSummaries(id?: string) {
+  return useRead('DescribeEtcdHealthSummary', id ? { InstanceIds: [id] } : {}, { interval: 4000 }).data?.Instances
+}
+
+/** What the members of an instance run with. */
+export function useConfiguration(id: string) {
+  return useRead('DescribeEtcdConfiguration', { InstanceId: id }, { interval: CALM })
+}
+
 /** Tasks of one instance, or of all, the newest first. */
 export async function tasksOf(id?: string, signal?: AbortSignal): Promise<EtcdTaskInfo[]> {
   const filters = id ? { Filters: [{ Name: 'resourceId', Values: [id] }] } : {}

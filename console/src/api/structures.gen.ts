@@ -182,6 +182,8 @@ export interface EtcdHealthSummary {
   Healthy: boolean
   Severity: string
   Trouble: string
+  LastBackupAt?: string | null
+  DatabaseSize?: number | null
 }
 
 export interface EtcdKey {

@@ -1,10 +1,11 @@
 import { Link, useNavigate, useSearch } from '@tanstack/react-router'
 import { useMemo, useState } from 'react'
-import { useInstances, useRead } from '../api/queries'
-import { useHasAction } from '../api/schema'
+import { useInstances, useRead, useSummaries } from '../api/queries'
 import type { Etcd, EtcdHealthSummary } from '../api/types'
 import { useT } from '../i18n'
 import { DeleteInstance } from './DeleteInstance'
+import { fleet, grade, GRADES, ORDERS, type Row } from './fleet'
+import { bytes } from './snapshots/backups'
 import { matches, type ListSearch } from './match'
 import { Copyable } from '../ui/Copy'
 import { Select } from '../ui/Select'
@@ -12,6 +13,7 @@ import { Empty, Failure, Waiting } from '../ui/States'
 import { Status } from '../ui/Status'
 import { Input } from '../ui/Input'
 import { Scrolling, Table } from '../ui/Table'
+import { Time } from '../ui/Time'
 import { Button } from '../ui/td'
 
 /** How many rows are shown at once: drawing hundreds again and again would keep the browser busy. */
@@ -26,7 +28,9 @@ export function InstancesPage() {
   const [page, setPage] = useState(0)
   const [deleting, setDeleting] = useState<Etcd>()
   const all = instances.data
-  const found = useMemo(() => (all ?? []).filter((instance) => matches(instance, search)), [all, search])
+  const summaries = useSummaries()
+  const rows = useMemo(() => fleet(all ?? [], summaries ?? [], search.order), [all, summaries, search.order])
+  const found = rows.filter((row) => matches(row, search) && (!search.health || grade(row) === search.health))
   const pages = Math.max(1, Math.ceil(found.length / ROWS))
   const current = Math.min(page, pages - 1)
   const narrow = (change: ListSearch) => {
@@ -63,6 +67,7 @@ export function InstancesPage() {
       )}
       {all && all.length > 0 && (
         <>
+          <Counts all={rows} search={search} narrow={narrow} />
           <Filters all={all} search={search} narrow={narrow} />
           {found.length === 0 ? (
             <Empty
@@ -102,9 +107,29 @@ export function InstancesPage() {
 }
 
 interface FiltersProps {
-  all: Etcd[]
+  all: Row[]
   search: ListSearch
   narrow: (change: ListSearch) => void
+}
+
+/** How many instances are in each state of health; each is a filter too. */
+function Counts({ all, search, narrow }: FiltersProps) {
+  const t = useT()
+  const counted = GRADES.map((one) => ({ ...one, count: all.filter((row) => grade(row) === one.name).length }))
+  return (
+    <div className="counts" role="group" aria-label={t('fleet.counts')}>
+      <button type="button" aria-pressed={!search.health} onClick={() => narrow({ health: '' })}>
+        {t('fleet.all')} <strong>{all.length}</strong>
+      </button>
+      {counted
+        .filter(({ name, count }) => count > 0 || name === search.health)
+        .map(({ name, label, tone, count }) => (
+          <button key={name} type="button" aria-pressed={search.health === name} onClick={() => narrow({ health: name })}>
+            <span className={`status status-${tone}`}>{t(label)}</span> <strong>{count}</strong>
+          </button>
+        ))}
+    </div>
+  )
 }
 
 function Filters({ all, search, narrow }: FiltersProps) {
@@ -136,15 +161,18 @@ function Filters({ all, search, narrow }: FiltersProps) {
         onChange={(vpc) => narrow({ vpc })}
         choices={[{ value: '', label: t('instances.anyVpc') }, ...vpcs.map((value) => ({ value, label: value }))]}
       />
+      <Select
+        aria-label={t('fleet.sort')}
+        value={search.order ?? ''}
+        onChange={(order) => narrow({ order })}
+        choices={ORDERS.map(({ name, label }) => ({ value: name, label: t(label) }))}
+      />
     </div>
   )
 }
 
-function Instances({ rows, onDelete }: { rows: Etcd[]; onDelete: (instance: Etcd) => void }) {
+function Instances({ rows, onDelete }: { rows: Row[]; onDelete: (instance: Etcd) => void }) {
   const t = useT()
-  const hasHealth = useHasAction('DescribeEtcdHealthSummary')
-  const ids = rows.map((instance) => instance.InstanceId)
-  const health = useRead('DescribeEtcdHealthSummary', { InstanceIds: ids }, { enabled: hasHealth, interval: 5000 })
   return (
     <Scrolling label={t('instances.title')}>
       <Table
@@ -162,16 +190,12 @@ function Instances({ rows, onDelete }: { rows: Etcd[]; onDelete: (instance: Etcd
               </>
             ),
           },
+          { title: t('column.health'), cell: (instance) => <Health summary={instance.health} /> },
           { title: t('column.status'), cell: (instance) => <Status of="status" value={instance.Status} /> },
-          {
-            title: t('column.health'),
-            shown: hasHealth,
-            cell: (instance) => (
-              <Health summary={health.data?.Instances?.find((one) => one.InstanceId === instance.InstanceId)} />
-            ),
-          },
           { title: t('column.version'), cell: (instance) => instance.Version },
           { title: t('column.members'), cell: (instance) => <MemberCount instance={instance} /> },
+          { title: t('fleet.size'), cell: (instance) => bytes(instance.health?.DatabaseSize) },
+          { title: t('fleet.backup'), cell: (instance) => <Time at={instance.health?.LastBackupAt} /> },
           {
             title: t('column.endpoint'),
             cell: (instance) =>

@@ -4,7 +4,7 @@ import { ApiError, callAs } from '../api/client'
 import { begin, finish, isReturn, providers, type Provider } from '../api/login'
 import { canSign } from '../api/sign'
 import { useT } from '../i18n'
-import { lastRegion, signIn, whySignedOut } from '../session'
+import { lastRegion, signIn, useSession, whySignedOut } from '../session'
 import { Field } from '../ui/Field'
 import { Brand, Preferences } from '../ui/Shell'
 import { Failure } from '../ui/States'
@@ -43,6 +43,12 @@ export function SignInPage() {
       setBusy(false)
     }
   }
+
+  // Another tab may have answered late.
+  const isSignedIn = useSession() !== undefined
+  useEffect(() => {
+    if (isSignedIn && !busy && !isReturn(location.search)) void navigate({ href: next ?? '/instances', replace: true })
+  }, [isSignedIn, busy, navigate, next])
 
   // From a login elsewhere, or from where one wanted to go.
   useEffect(() => {

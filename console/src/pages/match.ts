@@ -7,6 +7,8 @@ export interface ListSearch {
   q?: string
   status?: string
   vpc?: string
+  health?: string
+  order?: string
 }
 
 export function matches(instance: Etcd, { q, status, vpc }: ListSearch): boolean {

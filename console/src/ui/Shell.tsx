@@ -10,6 +10,7 @@ import { setRegion, signOut, useSession, whySignedOut } from '../session'
 import { setTheme, useTheme, type Theme } from '../theme'
 import { Select } from './Select'
 import { Button } from './td'
+import { useTitle } from './useTitle'
 
 const THEMES: Theme[] = ['system', 'light', 'dark']
 
@@ -53,6 +54,7 @@ export function Shell() {
   const t = useT()
   const session = useSession()
   useLive()
+  useTitle()
   const navigate = useNavigate()
   const here = useRouterState({ select: (state) => state.location.href })
   useEffect(() => {

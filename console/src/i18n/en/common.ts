@@ -36,7 +36,7 @@ export const common = {
     'This page cannot sign requests: browsers allow it on https and on loopback addresses only. Open the console by https, or on the machine itself.',
   'signIn.intro':
     'The console is a client of the API like any other: it signs each request with your key, here in the browser. The key is never sent.',
-  'signIn.keep': 'Stay signed in until this tab is closed',
+  'signIn.keep': 'Stay signed in until the last tab is closed',
   'signIn.orKey': 'Or with a key pair:',
   'signIn.refused': 'The server does not accept this key any more. Sign in again.',
   'signIn.submit': 'Sign in',
@@ -46,7 +46,7 @@ export const common = {
 
   // Errors and what to do
   'signIn.with': 'Sign in with {name}',
-  'error.away': 'The server does not answer. What is shown may be old; the page keeps trying.',
+  'error.away': 'The server does not answer. Clusters keep serving, but nothing heals them: run cetcd doctor on its host. What is shown may be old; the page keeps trying.',
   'error.noPage': 'There is no page at this address',
   'error.unexpected': 'Something went wrong in this page',
   'next.auth': 'Check the key and what it is allowed to do, or sign in with another.',

@@ -6,6 +6,7 @@ import { configuration } from './configuration'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
+import { operations } from './operations'
 import { snapshots } from './snapshots'
 import { users } from './users'
 import { words } from './words'
@@ -17,6 +18,7 @@ export const en = {
   ...configuration,
   ...snapshots,
   ...keys,
+  ...operations,
   ...api,
   ...users,
   ...words,

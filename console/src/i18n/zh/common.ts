@@ -34,7 +34,7 @@ export const common: Record<keyof typeof en, string> = {
   'signIn.again': '此次登录在其他标签页中发起或已结束，请重新开始。',
   'signIn.insecure': '此页面无法对请求签名：浏览器只在 https 或本机回环地址上提供加密功能。请通过 https 或在本机打开控制台。',
   'signIn.intro': '控制台与其他 API 客户端一样：在浏览器中用您的密钥对每个请求签名，密钥本身不会被发送。',
-  'signIn.keep': '在关闭此标签页之前保持登录',
+  'signIn.keep': '在关闭所有标签页之前保持登录',
   'signIn.orKey': '或使用密钥：',
   'signIn.refused': '服务器不再接受该密钥，请重新登录。',
   'signIn.submit': '登录',
@@ -42,7 +42,7 @@ export const common: Record<keyof typeof en, string> = {
   'signIn.where': '密钥和地域都在服务器数据目录的 credentials.env 中；也可用 cetcd key create 新建一对密钥。',
 
   'signIn.with': '使用 {name} 登录',
-  'error.away': '服务器没有响应，显示的内容可能已过时；页面会继续尝试。',
+  'error.away': '服务器没有响应。集群仍在提供服务，但暂时无法自动修复，请在其主机上执行 cetcd doctor。显示的内容可能已过时；页面会继续尝试。',
   'error.noPage': '此地址没有页面',
   'error.unexpected': '页面出现错误',
   'next.auth': '请检查密钥及其权限，或使用其他密钥登录。',

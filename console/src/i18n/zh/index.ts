@@ -7,6 +7,7 @@ import { configuration } from './configuration'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
+import { operations } from './operations'
 import { snapshots } from './snapshots'
 import { users } from './users'
 import { words } from './words'
@@ -18,6 +19,7 @@ export const zh: Table = {
   ...configuration,
   ...snapshots,
   ...keys,
+  ...operations,
   ...api,
   ...users,
   ...words,

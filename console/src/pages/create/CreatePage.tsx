@@ -1,4 +1,4 @@
-import { Link, useNavigate } from '@tanstack/react-router'
+import { Link, useNavigate, useSearch } from '@tanstack/react-router'
 import { useState, type FormEvent } from 'react'
 import { useInstances, useRead } from '../../api/queries'
 import { useSchema } from '../../api/schema'
@@ -26,8 +26,9 @@ function Wizard() {
   const quota = useRead('DescribeEtcdQuota', {}, { staleTime: 60_000 }).data?.QuotaLimit
   const count = useInstances().data?.length
   const [touched, setTouched] = useState<Partial<Draft>>({})
-  const [step, setStep] = useState(0)
   const [reached, setReached] = useState(0)
+  // In the address, so that the browser's Back goes one step back. No link leads past what was filled in.
+  const step = Math.max(0, Math.min(useSearch({ strict: false }).step ?? 0, reached))
 
   const offered = (versions.data?.Versions ?? [])
     .map((known) => ({ version: known.Version ?? '', installed: known.Remark === 'installed' }))
@@ -58,7 +59,7 @@ function Wizard() {
   })
   const wrong = (index: number) => form.problems.filter((problem) => stepOf(problem.path) === index)
   const go = (index: number) => {
-    setStep(index)
+    void navigate({ to: '/instances/new', search: index > 0 ? { step: index } : {} })
     // Nothing is missing yet from a step that is seen for the first time.
     form.reveal(index <= reached)
     setReached(Math.max(reached, index))

@@ -1,5 +1,5 @@
 import { useState } from 'react'
-import { useChange, useRead } from '../../api/queries'
+import { useChange, useConfiguration, useRead } from '../../api/queries'
 import type { Etcd } from '../../api/types'
 import { upgradeTargets } from '../../api/versions'
 import { useT } from '../../i18n'
@@ -15,6 +15,8 @@ import { SIZES } from '../create/request'
 import { useShownInstance } from './context'
 import { Authentication } from './Authentication'
 import { Charge } from './Charge'
+import { Operations, Pause } from './Operations'
+import { Settings } from './Settings'
 import { SubnetsForm } from './SubnetsForm'
 import { Watching } from './Watching'
 
@@ -27,12 +29,15 @@ export function Configuration() {
       {busy && <Alert theme="info" message={t('configuration.busy', { status: t.word('status', instance.Status) })} />}
       <Size instance={instance} />
       <Upgrade instance={instance} />
+      <Settings instance={instance} />
       <Compaction instance={instance} />
       <Machines instance={instance} />
       <SubnetsForm instance={instance} />
       <Watching instance={instance} />
       <Names instance={instance} />
       <Authentication instance={instance} />
+      <Operations instance={instance} />
+      <Pause instance={instance} />
       <Protection instance={instance} />
       <Charge />
     </div>
@@ -95,8 +100,9 @@ function Upgrade({ instance }: { instance: Etcd }) {
 
 function Compaction({ instance }: { instance: Etcd }) {
   const t = useT()
-  const [mode, setMode] = useState('periodic')
-  const [retention, setRetention] = useState('')
+  const inForce = useConfiguration(instance.InstanceId).data?.AutoCompactionSettings
+  const [mode = inForce?.AutoCompactionMode ?? 'periodic', setMode] = useState<string>()
+  const [retention = inForce?.AutoCompactionRetention ?? '', setRetention] = useState<string>()
   const form = useForm('ModifyEtcdConfiguration', {
     InstanceId: instance.InstanceId,
     AutoCompactionSettings: { AutoCompactionMode: mode, AutoCompactionRetention: retention.trim() },

@@ -1,6 +1,6 @@
 import { Link, Outlet, useNavigate, useParams } from '@tanstack/react-router'
 import { useState } from 'react'
-import { useInstance } from '../../api/queries'
+import { useInstance, useSummaries } from '../../api/queries'
 import { useHasAction } from '../../api/schema'
 import { useT } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
@@ -9,6 +9,7 @@ import { Status } from '../../ui/Status'
 import { Button } from '../../ui/td'
 import { DeleteInstance } from '../DeleteInstance'
 import { InstanceContext } from './context'
+import { FailedTask } from './FailedTask'
 
 export function InstancePage() {
   const t = useT()
@@ -17,6 +18,7 @@ export function InstancePage() {
   const navigate = useNavigate()
   const [deleting, setDeleting] = useState(false)
   const tellsEvents = useHasAction('DescribeEtcdEvents')
+  const health = useSummaries(id)?.[0]
   const shown = instance.data
   if (instance.isPending) return <Waiting />
   if (shown === null) {
@@ -35,6 +37,7 @@ export function InstancePage() {
       <div className="heading">
         <h1>{shown.Name}</h1>
         <Status of="status" value={shown.Status} />
+        {health?.Trouble && <span className={health.Healthy ? 'quiet' : 'problem'}>{health.Trouble}</span>}
         <Copyable text={shown.InstanceId} />
         <div className="heading-action">
           <Button
@@ -75,7 +78,11 @@ export function InstancePage() {
             {t('instance.events')}
           </Link>
         )}
+        <Link to="/instances/$id/logs" params={{ id }}>
+          {t('logs.title')}
+        </Link>
       </nav>
+      <FailedTask key={id} id={id} />
       <Outlet />
       {deleting && (
         <DeleteInstance

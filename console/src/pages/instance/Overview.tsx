@@ -17,15 +17,7 @@ export function Overview() {
   const instance = useShownInstance()
   return (
     <div className="columns">
-      <div className="stack">
-        <Progress instance={instance} />
-        <section className="card" aria-labelledby="topology">
-          <h2 id="topology">{t('topology.title')}</h2>
-          <Topology instance={instance} />
-        </section>
-        <ChiefCharts id={instance.InstanceId} />
-      </div>
-      <div className="stack">
+      <div className="stack aside">
         <Health id={instance.InstanceId} />
         <section className="card" aria-labelledby="facts">
           <h2 id="facts">{t('facts.title')}</h2>
@@ -48,6 +40,14 @@ export function Overview() {
             )}
           </dl>
         </section>
+      </div>
+      <div className="stack">
+        <Progress instance={instance} />
+        <section className="card" aria-labelledby="topology">
+          <h2 id="topology">{t('topology.title')}</h2>
+          <Topology instance={instance} />
+        </section>
+        <ChiefCharts id={instance.InstanceId} />
       </div>
     </div>
   )

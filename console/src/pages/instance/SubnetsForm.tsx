@@ -1,4 +1,5 @@
 import { useState } from 'react'
+import { useConfiguration } from '../../api/queries'
 import { useSubnets } from '../../api/subnets'
 import type { Etcd } from '../../api/types'
 import { useT } from '../../i18n'
@@ -10,7 +11,8 @@ import { SubnetChoice } from '../SubnetChoice'
 export function SubnetsForm({ instance }: { instance: Etcd }) {
   const t = useT()
   const subnets = useSubnets().filter((subnet) => subnet.VpcId === instance.VpcId)
-  const [chosen, setChosen] = useState<string[]>([])
+  const inForce = useConfiguration(instance.InstanceId).data?.SubnetIds ?? []
+  const [chosen = inForce, setChosen] = useState<string[]>()
   const form = useForm('ModifyEtcdAttribute', { InstanceId: instance.InstanceId, SubnetIds: chosen })
   return (
     <FormCard
@@ -18,7 +20,7 @@ export function SubnetsForm({ instance }: { instance: Etcd }) {
       hint={t('subnets.hint')}
       form={form}
       submit={t('subnets.submit')}
-      disabled={chosen.length === 0}
+      disabled={chosen.length === 0 || chosen === inForce}
     >
       <SubnetChoice subnets={subnets} value={chosen} onChange={setChosen} problem={form.problem('SubnetIds')} />
     </FormCard>

@@ -1,0 +1,59 @@
+// What an operator does: logs, settings, a transfer of leadership, a pause, a second tab.
+'use strict';
+
+const assert = require('node:assert/strict');
+const { ORIGIN, isSound, picture, signIn, visit } = require('../browser.js');
+const { NAME, chapter, tab, until } = require('../story.js');
+
+chapter('the log of a member is read, in a tab with a title of its own', async ({ page, id }) => {
+  await page.goto(`${ORIGIN}/instances/${id}/logs`);
+  await page.getByLabel('Member').selectOption(`${id}-etcd-4`);
+  await page.getByRole('region', { name: 'Logs' }).getByText('ready to serve client requests').waitFor();
+  assert.equal(await page.title(), `Logs · ${NAME} · cetcd`);
+  assert.match(await page.getByRole('button', { name: 'Sign out' }).evaluate((one) => getComputedStyle(one).fontFamily), /sans-serif/);
+  await isSound(page, 'the logs');
+});
+
+chapter('settings show what is in force, and leadership is transferred', async ({ page }) => {
+  await tab('Configuration').click();
+  const settings = page.getByRole('form', { name: 'Settings' });
+  await settings.getByLabel('Maintenance window').fill('03:00-04:00');
+  await settings.getByRole('button').click();
+  await settings.getByRole('status').waitFor();
+  await page.reload();
+  await until('the window is shown', async () => (await settings.getByLabel('Maintenance window').inputValue()) === '03:00-04:00');
+  const operations = page.getByRole('form', { name: 'Operations' });
+  await operations.getByLabel('Operation').selectOption('MoveEtcdLeader');
+  await operations.getByRole('button').click();
+  await operations.getByText('Done.').waitFor();
+});
+
+chapter('a pause is shown with its note until it is ended', async ({ page }) => {
+  const form = page.getByRole('form', { name: 'Pause' });
+  await form.getByRole('textbox').fill('a new disk');
+  await form.getByRole('button', { name: 'Pause' }).click();
+  await form.getByRole('status').getByText('a new disk').waitFor();
+  await picture(page, 'paused', { fullPage: true });
+  await form.getByRole('button', { name: 'Resume' }).click();
+  await form.getByRole('button', { name: 'Pause' }).waitFor();
+});
+
+chapter("the browser's Back goes one step back in the wizard", async ({ page }) => {
+  await page.goto(`${ORIGIN}/instances/new`);
+  await page.getByLabel('Name').fill('kept');
+  await until('a version is chosen', () => page.getByLabel('version').inputValue());
+  await page.getByRole('button', { name: 'Next' }).click();
+  await page.waitForURL(/step=1$/);
+  await page.goBack();
+  assert.equal(await page.getByLabel('Name').inputValue(), 'kept');
+});
+
+chapter('a second tab is signed in by the first, and signing out ends both', async () => {
+  const first = await visit();
+  await signIn(first);
+  const second = await first.context().newPage();
+  await second.goto(`${ORIGIN}/tasks`);
+  await second.getByRole('button', { name: 'Sign out' }).click();
+  await first.getByRole('heading', { name: 'Sign in to cetcd' }).waitFor();
+  await first.context().close();
+});
