@@ -4,13 +4,15 @@ import contextlib
 import json
 import os
 import subprocess
+import sys
+from pathlib import Path
 
 import pytest
 import requests
 from support.command import cetcd
 from support.server import ROOT, Server
 from test_access import As, refused
-from test_other_sdks import prepared
+from test_other_sdks import prepared, run
 
 ACTION = "AssumeRoleWithWebIdentity"
 
@@ -79,6 +81,19 @@ def test_a_job_with_a_token_of_its_provider_takes_on_a_role_and_nobody_else_does
 
     cetcd(server, "access", "role", "delete", "deployer")
     refused("UnauthorizedOperation.CamNoAuth", job.listed)
+
+
+@pytest.mark.timeout(600)
+def test_the_go_sdk_and_tccli_take_on_a_role_by_a_token(server, issuer, version):
+    cetcd(server, "access", "role", "write", "others", "--login", "ci=deploy", "--policy", "QcloudCetcdReadOnlyAccess")
+    role, given = "qcs::cam::uin/100000000001:roleName/others", token(issuer, "deploy")
+    command = [Path(sys.executable).with_name("tccli"), "sts", ACTION, "--endpoint", server.url, "--ProviderId", "ci",
+               "--WebIdentityToken", given, "--RoleArn", role, "--RoleSessionName", "shell"]
+    done = subprocess.run(command, env={**server.client_environment(), "HOME": str(server.home)}, capture_output=True, text=True, timeout=60, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    made = json.loads(done.stdout)["Credentials"]
+    assert As(server, made["TmpSecretId"], made["TmpSecretKey"], token=made["Token"]).sts("GetCallerIdentity").UserId.endswith(":shell")
+    run(server, version, [prepared("go"), "-test.run", "TokenOfAProvider"], CETCD_TEST_TOKEN=given, CETCD_TEST_ROLE=role)
 
 
 def test_a_role_for_a_provider_has_to_say_for_whom(server):
