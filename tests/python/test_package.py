@@ -4,9 +4,15 @@ import configparser
 import os
 import shutil
 import subprocess
+from pathlib import Path
 
 import pytest
 from support.server import BINARY, ROOT
+from support.waiting import until
+
+
+def pack(binary, to, *options):
+    subprocess.run([ROOT / "scripts/dist", "--binary", binary, "--to", to, *options], check=True, timeout=150, env={**os.environ, "CETCD_DIST_LEVEL": "1"})
 
 
 @pytest.fixture(scope="module")
@@ -15,8 +21,7 @@ def packed(tmp_path_factory):
     if not shutil.which("dpkg-deb"):
         pytest.skip("dpkg-deb is not on this machine")
     folder = tmp_path_factory.mktemp("dist")
-    subprocess.run([str(ROOT / "scripts/dist"), "--binary", str(BINARY), "--to", str(folder)], check=True, timeout=150, capture_output=True,
-                   env={**os.environ, "CETCD_DIST_LEVEL": "1"})
+    pack(BINARY, folder)
     (package,) = folder.glob("*.deb")
     subprocess.run(["dpkg-deb", "--extract", str(package), str(folder / "root")], check=True)
     return folder, folder / "root"
@@ -52,5 +57,46 @@ def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path
     settings = (root / "etc/cetcd/cetcd.toml").read_text()
     assert "/var/cache/cetcd/versions" in settings
     assert "_cetcd" in (root / "usr/share/bash-completion/completions/cetcd").read_text()
+    assert (root / "usr/share/man/man1/cetcd-snapshot-restore.1.gz").exists()
     sums = subprocess.run(["sha256sum", "--check", "SHA256SUMS"], cwd=packed[0], capture_output=True, text=True, check=False)
     assert sums.returncode == 0, sums.stdout + sums.stderr
+
+
+@pytest.fixture
+def under_systemd(tmp_path, e2e):
+    """What to put before a command so that it runs under a real systemd, with `tmp_path` at /mnt."""
+    unified = [line.split()[1] for line in Path("/proc/mounts").read_text().splitlines() if line.split()[2] == "cgroup2"]
+    if not (e2e and unified and os.access(unified[0], os.W_OK) and Path("/usr/lib/systemd/systemd").exists() and shutil.which("dpkg-deb")):
+        pytest.skip("only in the long form, as root on Debian or Ubuntu, with systemd installed and control groups of version 2")
+    own = Path("/proc/self/cgroup").read_text().split("0::/")[1].strip()
+    group = Path(unified[0], own, f"cetcd-test-{os.getpid()}")
+    group.mkdir()
+    namespaces = ["--mount", "--pid", "--cgroup", "--net", "--uts", "--ipc"]
+    with subprocess.Popen(["sh", "-c", 'echo $$ >"$0/cgroup.procs" && exec "$@"', group,
+                           "unshare", *namespaces, "--kill-child", ROOT / "tests/systemd/boot", tmp_path]) as machine:
+        try:
+            init = until("it has a first process", lambda: subprocess.run(["pgrep", "-P", str(machine.pid)], capture_output=True, check=False).stdout)
+            init = init.decode().strip()
+            # Only from then on is its root not this machine's.
+            until("that is systemd", lambda: Path(f"/proc/{init}/comm").read_text() == "systemd\n")
+            inside = ["nsenter", "--target", init, *namespaces, "--root", "--wd", "env", "-i", "PATH=/usr/sbin:/usr/bin"]
+            until("systemd has started", lambda: subprocess.run([*inside, "systemctl", "is-active", "multi-user.target"], check=False).returncode == 0)
+            yield inside
+        finally:
+            machine.kill()
+            until("all of it has ended", lambda: "populated 0" in (group / "cgroup.events").read_text())
+            for folder, _, _ in os.walk(group, topdown=False):
+                os.rmdir(folder)
+
+
+@pytest.mark.e2e
+@pytest.mark.timeout(600)
+def test_clusters_continue_while_systemd_stops_downgrades_and_upgrades_the_service(under_systemd, tmp_path, version):
+    if former := os.environ.get("CETCD_TEST_FORMER_DIST"):
+        shutil.copytree(former, tmp_path / "former")
+    else:
+        pack(BINARY, tmp_path / "former", "--version", "0.0.1")
+    pack(BINARY, tmp_path / "next")
+    subprocess.run([BINARY, "versions", "export", tmp_path / "bundle.tar.gz", version], check=True)
+    shutil.copy(ROOT / "tests/systemd/life", tmp_path)
+    subprocess.run([*under_systemd, "/mnt/life"], check=True, timeout=240)
