@@ -1,7 +1,7 @@
 # Every target is a script in scripts/: read that one. `make` alone says what there is.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down test e2e e2e-remote kubernetes lint bench scale recovery sim versions console pictures dist
+.PHONY: help up down test e2e e2e-remote kubernetes lint bench scale recovery sim versions console pictures dist docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 
@@ -47,6 +47,9 @@ sim:  ## 100,000 seeded lives of instances against the real controller and plann
 
 dist:  ## pack a release: a tarball, and a package for Debian and Ubuntu with its service
 	@scripts/dist
+
+docs:  ## write the reference pages from the code, and build the site in target/site
+	@cargo build --quiet --locked --workspace --bin cetcd && scripts/docs && scripts/docs --site target/site
 
 console:  ## build the web console into what the binary serves (needs Node)
 	@scripts/console build

@@ -6,6 +6,7 @@ import subprocess
 from pathlib import Path
 
 from support.server import BINARY
+from test_other_sdks import prepared
 
 ROOT = Path(__file__).resolve().parents[2]
 LINK = re.compile(r"(?<!!)\[((?:[^\[\]]|\[[^\[\]]*\])*)\]\(([^()\s]+(?:\([^()]*\))?[^()\s]*)\)")
@@ -59,3 +60,22 @@ def test_the_page_of_error_codes_has_every_code_with_a_test_or_the_reason_why_it
     rows = re.findall(r"^\| `([\w.]+)` \| (.*?) \| (.*?) \|$", (ROOT / "docs/error-codes.md").read_text(), re.MULTILINE)
     assert [code for code, _, _ in rows] == list(known["x-error-codes"])
     assert [code for code, when, test in rows if not test and not when.startswith("Never: ")] == []
+
+
+def test_the_reference_and_the_runbooks_are_those_of_the_code():
+    done = subprocess.run([ROOT / "scripts/docs", "--check"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+
+
+def test_every_alert_links_to_its_runbook():
+    rules = "".join(path.read_text() for path in ROOT.glob("deploy/prometheus/rules/*.yml"))
+    linked = re.findall(r'runbook: "docs/runbooks.md#(\w+)"', rules)
+    assert linked == re.findall(r"- alert: (\w+)", rules.lower()) and set(linked) <= anchors(ROOT / "docs/runbooks.md")
+
+
+def test_the_site_builds_and_has_all_that_it_links_to(tmp_path):
+    prepared("mdbook")
+    subprocess.run([ROOT / "scripts/docs", "--site", tmp_path], check=True)
+    links = {(page, target) for page in tmp_path.rglob("*.html") for target in re.findall(r'<(?:a|img) [^>]*?(?:href|src)="([^":#]+)[#"]', page.read_text())}
+    assert len(links) > 300
+    assert [(page.name, target) for page, target in links if not (page.parent / target).exists()] == []

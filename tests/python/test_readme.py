@@ -1,4 +1,4 @@
-"""Every command and every program of the README, in its order, in a folder of its own."""
+"""Every command and every program of the README and the guides, in their order, in a folder of its own."""
 
 import os
 import re
@@ -9,11 +9,12 @@ import sys
 import pytest
 from support.command import cetcd
 from support.prometheus import found
-from support.server import BINARY, ROOT, VERSIONS, Server
+from support.server import BINARY, ROOT, VERSIONS, Server, version_to_test
 from test_other_sdks import prepared
 
 # What builds the whole project or runs these tests. `make test` is what runs them; `make up` is tried in a fresh clone.
 NOT_HERE = ("make up", "make test")
+PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 
 
 def blocks(page):
@@ -38,8 +39,8 @@ class Shell:
         self.state = self.home / "shell"
         clean = {key: value for key, value in os.environ.items() if not key.startswith(("CETCD_", "TENCENTCLOUD_"))}
         # Installed clients are on the PATH, and etcd versions in the cache folder. tccli writes its log to HOME.
-        self.environment = {**clean, "HOME": str(self.home), "CETCD_ETCD_VERSIONS_DIR": str(VERSIONS),
-                            "PATH": f"{os.path.dirname(sys.executable)}:{clean['PATH']}"}
+        self.environment = {**clean, "HOME": str(self.home), "XDG_CONFIG_HOME": str(self.home / ".config"), "CETCD_ETCD_VERSIONS_DIR": str(VERSIONS),
+                            "CETCD_MONITOR_LOW_DISK_MIB": "256", "PATH": f"{os.path.dirname(sys.executable)}:{clean['PATH']}"}
         self.state.write_text("")
         write_env = 'lib=$1; shift; . "$lib"; write_env "$@"'
         self.run(["bash", "-c", write_env, "env", str(ROOT / "scripts/lib.sh"), str(server.data_dir), server.host, str(BINARY)])
@@ -73,6 +74,9 @@ class Shell:
         line = re.sub(r"\bTASK\b", lambda _: self.task(), line)
         line = re.sub(r"\bprom-abcd1234\b", lambda _: self.prometheus(), line)
         line = line.replace("127.0.0.1:8379", self.server.host).replace("/elsewhere", f"{self.home}/elsewhere").replace("=…", "=correct-horse")
+        line = line.replace("VERSION", version_to_test())
+        if line.startswith("cetcd versions import"):  # on another host
+            line = f"CETCD_ETCD_VERSIONS_DIR=elsewhere/versions {line}"
         print(line)
         # What the page says beside the line: with serve stopped, after a loss.
         is_recovery = line.startswith(("cetcd store recover", "cetcd store restore"))
@@ -102,8 +106,14 @@ def shell():
 
 
 @pytest.mark.timeout(600)
-def test_every_command_works_as_it_stands(shell):
-    for line in commands("README.md"):
+@pytest.mark.parametrize("page", PAGES)
+def test_every_command_works_as_it_stands(shell, page):
+    if page != "README.md":
+        shell.type(". .cetcd/env.sh")
+    for language, text in blocks(page):
+        if language == "yaml":  # its first line names the file
+            (shell.home / text.split()[1]).write_text(text)
+    for line in commands(page):
         if line in NOT_HERE or shell.without_prometheus and re.match(r"cetcd prometheus (attach|get|detach|delete)", line):
             continue
         shell.type(line)
@@ -127,6 +137,7 @@ def test_the_go_program_lists_instances(shell):
 
 
 def test_both_languages_have_the_same_commands_and_programs():
-    assert commands("README.zh-CN.md") == commands("README.md")
+    for page in PAGES:
+        assert commands(page.replace(".md", ".zh-CN.md")) == commands(page)
     programs = lambda page: [text for language, text in blocks(page) if language in ("python", "go")]
     assert programs("README.zh-CN.md") == programs("README.md")
