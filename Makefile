@@ -49,7 +49,7 @@ dist:  ## pack a release: a tarball, and a package for Debian and Ubuntu with it
 	@scripts/dist
 
 docs:  ## write the reference pages from the code, and build the site in target/site
-	@cargo build --quiet --locked --workspace --bin cetcd && scripts/docs && scripts/docs --site target/site
+	@cargo build --quiet --locked --workspace --bin cetcd --examples && scripts/docs && scripts/docs --site target/site
 
 console:  ## build the web console into what the binary serves (needs Node)
 	@scripts/console build
