@@ -4,6 +4,7 @@ import configparser
 import os
 import shutil
 import subprocess
+import tempfile
 from pathlib import Path
 
 import pytest
@@ -12,7 +13,12 @@ from support.waiting import until
 
 
 def pack(binary, to, *options):
-    subprocess.run([ROOT / "scripts/dist", "--binary", binary, "--to", to, *options], check=True, timeout=150, env={**os.environ, "CETCD_DIST_LEVEL": "1"})
+    with tempfile.TemporaryDirectory() as folder:
+        # Most of a debug build is symbols, which take long to compress.
+        stripped = Path(folder, "cetcd")
+        subprocess.run(["strip", "-o", stripped, binary], check=True)
+        subprocess.run([ROOT / "scripts/dist", "--binary", stripped, "--to", to, *options], check=True, timeout=150,
+                       env={**os.environ, "CETCD_DIST_LEVEL": "1"})
 
 
 @pytest.fixture(scope="module")

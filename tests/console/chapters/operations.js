@@ -33,6 +33,7 @@ chapter('a pause is shown with its note until it is ended', async ({ page }) => 
   await form.getByRole('textbox').fill('a new disk');
   await form.getByRole('button', { name: 'Pause' }).click();
   await form.getByRole('status').getByText('a new disk').waitFor();
+  await page.locator('span.problem, span.quiet').getByText(/paused/).waitFor();
   await picture(page, 'paused', { fullPage: true });
   await form.getByRole('button', { name: 'Resume' }).click();
   await form.getByRole('button', { name: 'Pause' }).waitFor();

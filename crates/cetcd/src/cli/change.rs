@@ -148,9 +148,8 @@ pub fn wait_with_bar(
         begun.retain(|task| !before.0.contains(&text(&task["TaskID"])) && task["TaskType"] != "create_snapshot");
         let under_way = begun.iter().find(|task| task["LifeState"] == "process");
         let trouble = under_way.map(|task| trouble(client, task)).transpose()?.unwrap_or_default();
-        // What ended with the instance has an outcome all the same.
-        let instance = client.instance(id).map(|instance| state(&instance));
-        let instance = if under_way.is_some() { instance? } else { instance.unwrap_or_default() };
+        // Only the tasks tell the outcome: the instance may have been deleted since they were read.
+        let instance = client.instance(id).map(|instance| state(&instance)).unwrap_or_default();
         let line = format!("{instance} {trouble}");
         if line != said {
             if !line.trim().is_empty() {
