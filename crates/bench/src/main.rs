@@ -159,10 +159,6 @@ impl Bench {
     }
 }
 
-/// That of `cetcd`: for the service that is measured, and for the bare server that it is compared with.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
     let arguments = Arguments::parse();
     let result = match &arguments.command {

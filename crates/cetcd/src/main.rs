@@ -22,11 +22,6 @@ mod watching;
 
 use std::process::ExitCode;
 
-/// Requests make many small allocations, and a start reads the whole store once: this allocator is quicker at the first, and
-/// gives the memory of the second back.
-#[global_allocator]
-static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
-
 fn main() -> ExitCode {
     let arguments = cli::parse();
     match cli::run(arguments) {
