@@ -1,5 +1,4 @@
-// A life of users, policies and roles by the SDK's own client for any service: its module for CAM and STS holds typed
-// requests and answers only.
+// A life of users, policies and roles by the SDK's own client for any service. The folder cam has one by typed clients.
 package tests
 
 import (

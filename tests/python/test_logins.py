@@ -101,3 +101,10 @@ def test_a_role_for_a_provider_has_to_say_for_whom(server):
     document = json.dumps({"version": "2.0", "statement": [trust]})
     told = cetcd(server, "api", "call", "CreateRole", "--json", json.dumps({"RoleName": "open", "PolicyDocument": document}), code=3)
     assert "oidc:sub" in told
+
+
+@pytest.mark.timeout(600)
+def test_a_life_by_the_typed_go_clients_of_cam_and_sts(own_server, version):
+    mine = own_server.client_environment()
+    account = As(own_server, mine["TENCENTCLOUD_SECRET_ID"], mine["TENCENTCLOUD_SECRET_KEY"]).sts("GetCallerIdentity").AccountId
+    run(own_server, version, [Path(prepared("go")).with_name("cam.test"), "-test.v"], CETCD_TEST_ACCOUNT=account)
