@@ -45,11 +45,11 @@ recovery:  ## measure how long it takes until all is well again, and keep it in 
 sim:  ## 100,000 seeded lives of instances against the real controller and planner
 	@scripts/sim
 
-dist:  ## pack a release: a tarball, and a package for Debian and Ubuntu with its service
+dist:  ## pack a release: a tarball, a package for Debian and Ubuntu with its service, an OCI image, an SBOM
 	@scripts/dist
 
 docs:  ## write the reference pages from the code, and build the site in target/site
-	@cargo build --quiet --locked --workspace --bin cetcd --examples && scripts/docs && scripts/docs --site target/site
+	@bash -c '. scripts/lib.sh && need_cargo && build_server' && scripts/docs && scripts/docs --site target/site
 
 console:  ## build the web console into what the binary serves (needs Node)
 	@scripts/console build

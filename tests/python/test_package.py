@@ -1,6 +1,7 @@
-"""The package for Debian and Ubuntu: what is in it, and that its service does not take clusters down with it."""
+"""The package and the image: what is in them, that they run, and that the service does not take clusters down with it."""
 
 import configparser
+import json
 import os
 import shutil
 import subprocess
@@ -8,8 +9,9 @@ import tempfile
 from pathlib import Path
 
 import pytest
-from support.server import BINARY, ROOT
+from support.server import BINARY, ROOT, VERSIONS
 from support.waiting import until
+from test_other_sdks import prepared
 
 
 def pack(binary, to, *options):
@@ -66,6 +68,50 @@ def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path
     assert (root / "usr/share/man/man1/cetcd-snapshot-restore.1.gz").exists()
     sums = subprocess.run(["sha256sum", "--check", "SHA256SUMS"], cwd=packed[0], capture_output=True, text=True, check=False)
     assert sums.returncode == 0, sums.stdout + sums.stderr
+
+
+def test_the_sbom_names_what_is_shipped_and_nothing_that_only_tests_use(packed):
+    components = json.loads((packed[1] / "usr/share/doc/cetcd/sbom.cdx.json").read_text())["components"]
+    names = {one["purl"].rpartition("@")[0] for one in components}
+    assert {"pkg:cargo/rustls", "pkg:cargo/libsqlite3-sys", "pkg:npm/react"} <= names
+    assert not {"pkg:cargo/proptest", "pkg:npm/playwright-core"} & names
+    assert [one["purl"] for one in components if not one["licenses"]] == []
+
+
+@pytest.fixture
+def in_container(packed, tmp_path):
+    """What to put before a command so that it runs in a container of the image, whose root cannot be written."""
+    if subprocess.run(["unshare", "--mount", "--net", "true"], check=False).returncode:
+        pytest.skip("only where namespaces may be made, as by root")
+    static = [etcd.parent for etcd in VERSIONS.glob("v*/etcd") if subprocess.run(["ldd", etcd], capture_output=True, check=False).returncode]
+    etcd = max(static) if static else pytest.skip("no etcd here is static, as its own releases are")
+    umoci, runc = prepared("umoci"), [prepared("runc"), "--root", tmp_path / "state"]
+    (image,) = packed[0].glob("*.oci.tar")
+    shutil.unpack_archive(image, tmp_path / "image")
+    tag = subprocess.run([umoci, "list", "--layout", "image"], cwd=tmp_path, check=True, capture_output=True, text=True).stdout.strip()
+    subprocess.run([umoci, "unpack", "--image", f"image:{tag}", "bundle"], cwd=tmp_path, check=True)
+    bundle = tmp_path / "bundle"
+    config = json.loads((bundle / "config.json").read_text())
+    config["root"]["readonly"], config["process"]["terminal"] = True, False
+    config["process"]["env"].append("CETCD_ETCD_VERSIONS_DIR=/versions")
+    # A new volume begins as the image's folder.
+    bound = {"/var/lib/cetcd": bundle / "rootfs/var/lib/cetcd", "/tmp": bundle / "rootfs/tmp", f"/versions/{etcd.name}": etcd}
+    config["mounts"] = [mount for mount in config["mounts"] if mount["destination"] not in bound]
+    config["mounts"] += [{"destination": to, "source": str(source), "type": "bind", "options": ["bind"]} for to, source in bound.items()]
+    (bundle / "config.json").write_text(json.dumps(config))
+    name = f"cetcd-test-{os.getpid()}"
+    with subprocess.Popen([*runc, "run", "--bundle", bundle, name], stdin=subprocess.DEVNULL):
+        try:
+            until("it serves", (bundle / "rootfs/var/lib/cetcd/data/api.url").exists)
+            yield [*runc, "exec", name]
+        finally:
+            subprocess.run([*runc, "delete", "--force", name], check=False)
+
+
+def test_a_container_of_the_image_runs_a_cluster(in_container):
+    for command in ("create orders", "ctl orders -- put hello world", "ctl orders -- get hello"):
+        said = subprocess.run([*in_container, "cetcd", *command.split()], check=True, stdout=subprocess.PIPE, text=True, timeout=60).stdout
+    assert said.split() == ["hello", "world"]
 
 
 @pytest.fixture
