@@ -9,6 +9,7 @@ from support.clients import Sdk
 from support.etcd import Client
 from support.members import health, made
 from support.prometheus import programs
+from support.server import ROOT
 from support.waiting import until
 
 SAMPLE = re.compile(r'^([a-z_:][a-z0-9_:]*)(\{[^}]*\})? (\S+)$')
@@ -80,8 +81,20 @@ def test_what_matters_of_instances_tasks_backups_and_endpoints_is_there(with_ins
     assert value(duration, f"{duration}_count", type="create_instance", state="done") == 1
     assert value("cetcd_endpoint_connections_accepted_total", "cetcd_endpoint_connections_accepted_total", instance=instance) >= 1
     assert value("cetcd_endpoint_received_bytes_total", "cetcd_endpoint_received_bytes_total", instance=instance) > 0
-    assert found["cetcd_controller_look_duration_seconds"][1]
+    assert found["cetcd_controller_observation_duration_seconds"][1]
     assert found["cetcd_backup_newest_good_timestamp_seconds"][1] and found["cetcd_api_event_streams"][1]
+
+
+def test_the_page_of_metrics_has_every_family_with_its_type_and_labels(with_instance):
+    page = (ROOT / "docs/metrics.md").read_text()
+    listed = {}
+    for name, kind, labels, meaning in re.findall(r"^\| `(\w+)` \| (\w+) \|(.*?)\|(.*?)\|$", page, re.MULTILINE):
+        listed |= dict.fromkeys([name, *re.findall(r"Formerly `(\w+)`", meaning)], (kind, set(re.findall(r"\w+", labels))))
+    served = {name: (kind, {label for _, labels in samples for label in re.findall(r'(\w+)="', labels)} - {"le"})
+              for name, (kind, samples) in families(asked(with_instance[0], "")[1]).items()}
+    assert served == {name: listed.get(name) for name in served}
+    # These come with a webhook, and with the first reading of the meter.
+    assert [name for name in listed if name not in served and not name.startswith(("cetcd_alert_", "cetcd_usage_"))] == []
 
 
 def test_open_metrics_are_for_who_asks_for_them(with_instance):

@@ -1,7 +1,9 @@
 """What kill -9 must not break: a creation under way, a client's writes, a member's data."""
 
+import re
 import threading
 import time
+import urllib.request
 
 import grpc
 import pytest
@@ -13,6 +15,7 @@ from support.members import client_url, made, member_processes, one_cluster
 from support.waiting import until
 
 QUICK_ROUNDS, E2E_ROUNDS = 3, 20
+ELECTION = 0.9  # seconds: no follower stands sooner after the end of its leader
 HEALTHY_WITHIN = 2.0  # seconds from the kill of a member to its own linearizable answer
 
 
@@ -179,15 +182,39 @@ def test_a_killed_member_is_healthy_again_within_two_seconds_and_no_write_is_los
         nothing_left(server, instance)
 
 
-def _kill_a_member(server, instance, certificates, role, chance):
-    """Kills one member of that role; answers with the seconds until that member serves a linearizable read."""
-    members = member_processes(server, instance)
+@pytest.mark.alone
+def test_a_killed_leader_is_started_again_before_the_election_ends(own_server, version, tmp_path):
+    server = own_server
+    instance, _, certificates = made(server, version, tmp_path)
+    members = member_processes(server, instance).values()
+    (leader,) = _by_role(members, certificates)["leader"]
+    _await_observation(server)
+    leader.kill()
+    until("it has another process", lambda: set(server.processes("etcd")) - set(members), ELECTION, 0.02)
+
+
+def _await_observation(server):
+    """Waits for the end of an observation. One that is under way when a leader ends waits for the election."""
+    def count():
+        with urllib.request.urlopen(f"{server.url}/metrics") as answer:
+            return re.search(r"^cetcd_controller_reconciliations_total (\d+)", answer.read().decode(), re.MULTILINE)[1]
+
+    for _ in range(2):
+        until("the instance is observed again", lambda before=count(): count() != before)
+
+
+def _by_role(members, certificates):
     by_role = {"leader": [], "follower": []}
-    for process in members.values():
+    for process in members:
         with Client(client_url(process), certificates) as client:
             status = until(f"{process.flag('name')} knows its leader", lambda client=client: (s := client.status())["leader"] and s)
             by_role["leader" if status["leader"] == status["member"] else "follower"].append(process)
-    victim = chance.choice(by_role[role])
+    return by_role
+
+
+def _kill_a_member(server, instance, certificates, role, chance):
+    """Kills one member of that role; answers with the seconds until that member serves a linearizable read."""
+    victim = chance.choice(_by_role(member_processes(server, instance).values(), certificates)[role])
     with Client(client_url(victim), certificates) as client:
         victim.kill()
         begun = time.monotonic()

@@ -294,7 +294,7 @@ async fn next(mut changes: broadcast::Receiver<InstanceId>) -> InstanceId {
 }
 
 #[tokio::test]
-async fn the_end_of_a_process_is_told() {
+async fn the_end_of_a_process_is_reported() {
     let fixture = Fixture::new();
     let changes = fixture.remote.changes();
     let listens = async {
@@ -308,7 +308,7 @@ async fn the_end_of_a_process_is_told() {
 }
 
 #[tokio::test]
-async fn all_that_was_observed_is_to_be_looked_at_again_once_the_agent_can_be_reached() {
+async fn all_that_was_observed_is_to_be_observed_again_once_the_agent_can_be_reached() {
     let fixture = Fixture::new();
     let later = {
         // An address at which nothing listens yet.

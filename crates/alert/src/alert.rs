@@ -7,7 +7,7 @@ use cetcd_core::{
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// A condition that does not hold, as a webhook is told of it. It is the same alert for as long as instance, kind and
+/// A condition that does not hold, as it is posted to a webhook. It is the same alert for as long as instance, kind and
 /// severity are the same.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alert {

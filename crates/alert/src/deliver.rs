@@ -1,4 +1,4 @@
-//! UnrecordedEvents each webhook what it was not told yet.
+//! Posts to each webhook what it has not received yet.
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -22,7 +22,7 @@ use crate::{
 /// The pace.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Between two looks at what is true.
+    /// Between two observations of what is true.
     pub every: Duration,
     /// The first pause after a webhook did not take something; doubled up to `longest_pause`.
     pub shortest_pause: Duration,
@@ -45,7 +45,7 @@ impl Default for Options {
 pub struct Dependencies {
     /// Says what is true.
     pub source: Arc<dyn Source>,
-    /// Where it is kept what webhooks were told.
+    /// Where it is kept what webhooks received.
     pub store: Arc<dyn Store>,
     /// The way to them.
     pub post: Arc<dyn Post>,
@@ -105,7 +105,7 @@ struct Delivery {
     dependencies: Dependencies,
     webhook: Webhook,
     place: usize,
-    /// What it was told is wrong, and not yet that it is over; by key.
+    /// The alerts that it received and whose end it has not; by key.
     posted: BTreeMap<String, Alert>,
     cancel: CancellationToken,
 }
@@ -119,15 +119,15 @@ impl Delivery {
             loop {
                 let outcome = if loaded { Ok(()) } else { self.load().await };
                 loaded |= outcome.is_ok();
-                let all_told = match outcome {
-                    Ok(()) => self.turn().await,
+                let all_reported = match outcome {
+                    Ok(()) => self.reconcile().await,
                     Err(error) => {
                         tracing::warn!(%error, "the record of what was posted to webhooks cannot be read; it is tried again");
                         false
                     }
                 };
-                let rest = if all_told { options.every } else { pause };
-                pause = if all_told { options.shortest_pause } else { (pause * 2).min(options.longest_pause) };
+                let rest = if all_reported { options.every } else { pause };
+                pause = if all_reported { options.shortest_pause } else { (pause * 2).min(options.longest_pause) };
                 if cancel.run_until_cancelled(tokio::time::sleep(rest)).await.is_none() {
                     return;
                 }
@@ -155,8 +155,8 @@ impl Delivery {
         Ok(())
     }
 
-    /// Tells what is to be told. False where something of it could not be.
-    async fn turn(&mut self) -> bool {
+    /// Posts what is due. False where something could not be posted.
+    async fn reconcile(&mut self) -> bool {
         let now = self.dependencies.clock.now();
         let firing: BTreeMap<String, Alert> =
             self.dependencies.source.firing(now).into_iter().map(|alert| (alert.key(), alert)).collect();
@@ -174,7 +174,7 @@ impl Delivery {
             if self.cancel.is_cancelled() {
                 break;
             }
-            match self.tell(alert, ended).await {
+            match self.report(alert, ended).await {
                 Ok(()) => waiting -= 1,
                 Err(PostError::Unreachable(_)) => break,
                 // The others may be taken.
@@ -185,7 +185,7 @@ impl Delivery {
         waiting == 0
     }
 
-    async fn tell(&mut self, alert: Alert, ended: Option<Timestamp>) -> Result<(), PostError> {
+    async fn report(&mut self, alert: Alert, ended: Option<Timestamp>) -> Result<(), PostError> {
         let text = Bytes::from(body(&alert, ended, &self.dependencies.url).to_string());
         let outcome = self.dependencies.post.post(&self.webhook, text).await;
         let (instance, kind) = (&alert.instance, alert.kind.as_str());

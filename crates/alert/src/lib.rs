@@ -1,12 +1,12 @@
-//! Alerts: what does not hold of an instance is told to webhooks, and that it holds again.
+//! Alerts: what does not hold of an instance is reported to webhooks, and that it holds again.
 //!
 //! ```text
 //!   conditions (status, monitor, backups) ─► source: what is true ─┐
-//!   /alerts/{webhook}/… : what it was told ────────────────────────┴─► deliver: the difference ─► POST ─► record
+//!   /alerts/{webhook}/… : what it received ────────────────────────┴─► deliver: the difference ─► POST ─► record
 //! ```
 //!
-//! There is no queue. What is to be told is the difference between what is true and what was told, found anew each time:
-//! so nothing is told twice, nothing is lost with the process, and a webhook that was away for a day hears what is true
+//! There is no queue. What is posted is the difference between what is true and what was posted, found anew each time:
+//! so nothing is reported twice, nothing is lost with the process, and a webhook that was away for a day hears what is true
 //! then and not all that passed meanwhile.
 
 mod alert;

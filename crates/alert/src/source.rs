@@ -13,7 +13,7 @@ pub trait Source: Send + Sync + 'static {
     /// Everything that is wrong at `now`.
     fn firing(&self, now: Timestamp) -> Vec<Alert>;
 
-    /// Whether what was once wrong is over for sure. What cannot be told yet is not.
+    /// Whether what was once wrong is over for sure. What is not known yet is not.
     fn is_over(&self, alert: &Alert, now: Timestamp) -> bool;
 }
 
@@ -58,7 +58,7 @@ impl Source for Instances {
         // What is not known yet after a start was wrong when it was last known.
         let Some(condition) = all.into_iter().find(|condition| condition.kind == alert.kind) else { return false };
         if condition.holds {
-            self.monitor.may_tell_that_it_holds(&alert.instance, alert.kind, now)
+            self.monitor.may_report_that_it_holds(&alert.instance, alert.kind, now)
         } else {
             condition.severity() != alert.severity
         }

@@ -5,11 +5,15 @@ use serde_json::json;
 
 use crate::{Error, Language};
 
+/// Most answers are shorter, and are written without growing their buffer.
+const USUAL_BYTES: usize = 1000;
+
 /// The body of a success. `Error` is left out altogether: two clients break on `"Error":null`.
 ///
 /// The response must serialise to a JSON object, as every [`Action::Response`](crate::Action::Response) does.
 pub fn success(response: &impl Serialize, request_id: &str) -> Vec<u8> {
-    let mut body = br#"{"Response":"#.to_vec();
+    let mut body = Vec::with_capacity(USUAL_BYTES);
+    body.extend_from_slice(br#"{"Response":"#);
     let start = body.len();
     let written = serde_json::to_writer(&mut body, response);
     if written.is_err() || body.get(start) != Some(&b'{') || body.pop() != Some(b'}') {
@@ -20,7 +24,8 @@ pub fn success(response: &impl Serialize, request_id: &str) -> Vec<u8> {
         body.push(b',');
     }
     body.extend_from_slice(br#""RequestId":"#);
-    body.extend_from_slice(json!(request_id).to_string().as_bytes());
+    // Writing a text to memory cannot fail.
+    let _ = serde_json::to_writer(&mut body, request_id);
     body.extend_from_slice(b"}}");
     body
 }

@@ -160,6 +160,9 @@ static WITH_DRY_RUN: LazyLock<HashMap<&str, Vec<FieldInfo>>> = LazyLock::new(|| 
 impl ActionInfo {
     /// Everything that a request may have: what the action declares, and [`DRY_RUN`] where it takes that.
     pub fn parameters(&self) -> &'static [FieldInfo] {
+        if !self.changes {
+            return self.request;
+        }
         WITH_DRY_RUN.get(self.name).map_or(self.request, Vec::as_slice)
     }
 }

@@ -14,7 +14,7 @@ use std::{
 use crate::{Error, Result};
 
 /// How often the copies are looked at. A few MiB are copied meanwhile.
-const LOOK: Duration = Duration::from_millis(4);
+const POLL_EVERY: Duration = Duration::from_millis(4);
 /// What is given back at once, at least, and how far behind the copies that stays.
 const STEP: u64 = 1 << 20;
 
@@ -32,8 +32,8 @@ impl Copying {
         let mut follower = Follower::new(file, copies, cut, spend).map_err(failed())?;
         let (ends, ended) = mpsc::channel();
         let follow = move || {
-            while ended.recv_timeout(LOOK) == Err(RecvTimeoutError::Timeout) {
-                follower.look();
+            while ended.recv_timeout(POLL_EVERY) == Err(RecvTimeoutError::Timeout) {
+                follower.check();
             }
         };
         std::thread::Builder::new().name("backup-copying".to_owned()).spawn(follow).map_err(failed())?;
@@ -58,7 +58,7 @@ impl Follower {
         Ok(Self { source, whole, unsynced: copies.clone(), copies, spent: spend.then_some(0) })
     }
 
-    fn look(&mut self) {
+    fn check(&mut self) {
         let shortest = self.copies.iter().map(|copy| length_of(copy)).min().unwrap_or(0);
         let through = shortest.saturating_sub(STEP) / STEP * STEP;
         if let Some(spent) = self.spent.filter(|spent| through > *spent) {
@@ -137,7 +137,7 @@ mod tests {
         let mut follower = folder.follower(&["a", "b"], true);
         let mut gone_after = |name, bytes| {
             folder.copy(name, bytes);
-            follower.look();
+            follower.check();
             folder.gone()
         };
         assert_eq!(gone_after("a", 8 * MIB), 0);
@@ -152,7 +152,7 @@ mod tests {
         let folder = Folder::with_source();
         let mut follower = folder.follower(&["a"], false);
         folder.copy("a", 8 * MIB);
-        follower.look();
+        follower.check();
         assert_eq!(folder.gone(), 0);
     }
 
@@ -161,10 +161,10 @@ mod tests {
         let folder = Folder::with_source();
         let mut follower = folder.follower(&["a", "b"], false);
         folder.copy("a", 8 * MIB - 1);
-        follower.look();
+        follower.check();
         assert_eq!(follower.unsynced.len(), 2);
         folder.copy("a", 1);
-        follower.look();
+        follower.check();
         assert_eq!(follower.unsynced, [folder.path("b")]);
     }
 }

@@ -21,7 +21,7 @@ pub struct BackupKey(Zeroizing<[u8; KEY_BYTES]>);
 pub(crate) enum Purpose {
     Data,
     Manifest,
-    Drill,
+    RestoreTest,
 }
 
 impl Purpose {
@@ -29,7 +29,7 @@ impl Purpose {
         match self {
             Self::Data => b"cetcd backup data",
             Self::Manifest => b"cetcd backup manifest",
-            Self::Drill => b"cetcd backup drill",
+            Self::RestoreTest => b"cetcd backup drill",
         }
     }
 }

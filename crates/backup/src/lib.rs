@@ -10,9 +10,9 @@
 //!   [`verify`](Repository::verify) reads one and checks everything, [`download`](Repository::download) makes
 //!   the plain file of it that `etcdutl` takes, [`delete`](Repository::delete) removes it, and
 //!   [`collect_orphans`](Repository::collect_orphans) what a crash left.
-//!   [`record_drill`](Repository::record_drill) keeps what a restore of it proved.
+//!   [`record_restore_test`](Repository::record_restore_test) keeps what a restore of it verified.
 //!   [`extract`](Repository::extract) writes one where the [`RestoreTool`] of the version that is to serve it makes
-//!   data directories of it, for a new cluster; [`drill`](Repository::drill) restores one into a
+//!   data directories of it, for a new cluster; [`restore_test`](Repository::restore test) restores one into a
 //!   throw-away member, compares and times.
 //! - [`BackupKey`] is an instance's own key. Draw one ([`BackupKey::draw`]) when its first backup is taken, keep
 //!   it sealed with its other secrets, and keep it for as long as any of its snapshots: without it they are noise.
@@ -29,7 +29,7 @@
 //! |---|---|---|
 //! | `{instance}/data/{id}` | the snapshot: compressed, then sealed in chunks | first |
 //! | `{instance}/manifests/{id}` | [`Manifest`]: one line of JSON, one with its HMAC | last: only now it is listed |
-//! | `{instance}/drills/{id}` | [`DrillResult`], in the same form | at each drill |
+//! | `{instance}/drills/{id}` | [`RestoreTestResult`], in the same form | at each restore test |
 //!
 //! The data are zstd under ChaCha20-Poly1305 in chunks of 64 KiB (the STREAM construction: a counter and a mark
 //! on the last chunk), under a key derived for this one object from the instance's key, a random salt, the
@@ -38,7 +38,6 @@
 
 mod about;
 mod copying;
-pub mod drill;
 mod error;
 mod key;
 mod location;
@@ -47,18 +46,19 @@ mod pipeline;
 mod progress;
 mod repository;
 pub mod restore;
+pub mod restore_test;
 pub mod seal;
 pub mod store;
 
 pub use about::{About, SnapshotId};
-pub use drill::RestoreTester;
 pub use error::Error;
 pub use key::BackupKey;
 pub use location::Location;
-pub use manifest::{Contents, DrillOutcome, DrillResult, Manifest};
+pub use manifest::{Contents, Manifest, RestoreTestOutcome, RestoreTestResult};
 pub use progress::Progress;
 pub use repository::{Listing, Repository, Stored};
 pub use restore::{RestoreTool, RestoredMember};
+pub use restore_test::RestoreTester;
 pub use store::ObjectStore;
 
 /// A result of this crate.

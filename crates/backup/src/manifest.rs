@@ -1,4 +1,4 @@
-//! What is stored beside a snapshot: what it is, and what drills proved.
+//! What is stored beside a snapshot: what it is, and what restore tests verified.
 
 use std::collections::BTreeMap;
 
@@ -75,11 +75,11 @@ impl From<SnapshotInfo> for Contents {
 
 /// What restoring a snapshot showed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct DrillResult {
+pub struct RestoreTestResult {
     /// When it was begun.
     pub started_at: Timestamp,
     /// Whether it passed.
-    pub outcome: DrillOutcome,
+    pub outcome: RestoreTestOutcome,
     /// The version of etcd that it was restored with.
     pub etcd_version: EtcdVersion,
     /// Milliseconds for bringing, opening and checking what is stored.
@@ -96,23 +96,23 @@ pub struct DrillResult {
     pub hash_kv: Option<u32>,
 }
 
-/// How a drill ended.
+/// How a restore test ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", tag = "outcome", content = "reason")]
-pub enum DrillOutcome {
+pub enum RestoreTestOutcome {
     /// It was restored and served, and holds what the manifest says.
     Passed,
     /// It was not, or does not: why, in words. It must not be relied upon.
     Failed(String),
 }
 
-impl DrillResult {
+impl RestoreTestResult {
     /// Whether it passed.
     pub fn passed(&self) -> bool {
-        self.outcome == DrillOutcome::Passed
+        self.outcome == RestoreTestOutcome::Passed
     }
 
-    /// Milliseconds from the wish to restore to a member that serves.
+    /// Milliseconds from the request to restore to a member that serves.
     pub fn total_ms(&self) -> u64 {
         self.fetch_ms + self.restore_ms + self.serve_ms
     }

@@ -262,7 +262,7 @@ fn check(parts: &Receiver<Vec<u8>>, to_next: &SyncSender<Vec<u8>>, expected: &Co
     for part in parts {
         check.update(&part);
         if to_next.send(part).is_err() {
-            // The disk took no more, which is what is told.
+            // The disk took no more, which is what is reported.
             break;
         }
     }

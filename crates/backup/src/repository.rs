@@ -16,13 +16,13 @@ use jiff::Timestamp;
 use tempfile::NamedTempFile;
 
 use crate::{
-    About, BackupKey, Contents, DrillResult, Error, Manifest, ObjectStore, Progress, Result, SnapshotId,
+    About, BackupKey, Contents, Error, Manifest, ObjectStore, Progress, RestoreTestResult, Result, SnapshotId,
     key::Purpose,
     manifest::{self, FORMAT},
     pipeline::{self, OTHERWISE, Pace, Subject, TakenIn, ends_as},
 };
 
-/// The largest manifest or drill result that is read, in bytes.
+/// The largest manifest or restore test result that is read, in bytes.
 const MAX_SMALL: u64 = 1 << 20;
 /// How many manifests are read at a time.
 const AT_ONCE: usize = 8;
@@ -40,8 +40,8 @@ pub struct Repository {
 pub struct Stored {
     /// What it is.
     pub manifest: Manifest,
-    /// What the last drill with it showed, where there was one.
-    pub drill: Option<DrillResult>,
+    /// What the last restore test with it showed, where there was one.
+    pub restore_test: Option<RestoreTestResult>,
 }
 
 /// The snapshots of an instance.
@@ -57,7 +57,7 @@ pub struct Listing {
 enum Part {
     Data,
     Manifest,
-    Drill,
+    RestoreTest,
 }
 
 impl Part {
@@ -65,7 +65,7 @@ impl Part {
         let part = match self {
             Self::Data => "data",
             Self::Manifest => "manifests",
-            Self::Drill => "drills",
+            Self::RestoreTest => "drills",
         };
         format!("{instance}/{part}/")
     }
@@ -138,14 +138,14 @@ impl Repository {
 
     /// The stored snapshots of an instance, by their manifests alone.
     pub async fn list(&self, key: &BackupKey, instance: &InstanceId) -> Result<Listing> {
-        let drilled: BTreeSet<SnapshotId> = self.ids(Part::Drill, instance).await?.map(|(id, _)| id).collect();
+        let tested: BTreeSet<SnapshotId> = self.ids(Part::RestoreTest, instance).await?.map(|(id, _)| id).collect();
         let read = self.ids(Part::Manifest, instance).await?.map(|(id, _)| {
-            let drilled = drilled.contains(&id);
+            let tested = tested.contains(&id);
             async move {
                 let stored = async {
                     let manifest = self.manifest(key, instance, &id).await?;
-                    let drill = if drilled { self.drill_result(key, instance, &id).await? } else { None };
-                    Ok(Stored { manifest, drill })
+                    let restore_test = if tested { self.restore_test_result(key, instance, &id).await? } else { None };
+                    Ok(Stored { manifest, restore_test })
                 };
                 (stored.await, id)
             }
@@ -178,30 +178,30 @@ impl Repository {
         manifest::open(key, Purpose::Manifest, instance, id, &bytes)
     }
 
-    /// What the last drill with a snapshot showed; `None` where there was none.
-    pub async fn drill_result(
+    /// What the last restore test with a snapshot showed; `None` where there was none.
+    pub async fn restore_test_result(
         &self,
         key: &BackupKey,
         instance: &InstanceId,
         id: &SnapshotId,
-    ) -> Result<Option<DrillResult>> {
-        match self.get(&Part::Drill.of(instance, id)).await {
-            Ok(bytes) => manifest::open(key, Purpose::Drill, instance, id, &bytes).map(Some),
+    ) -> Result<Option<RestoreTestResult>> {
+        match self.get(&Part::RestoreTest.of(instance, id)).await {
+            Ok(bytes) => manifest::open(key, Purpose::RestoreTest, instance, id, &bytes).map(Some),
             Err(Error::NotFound { .. }) => Ok(None),
             Err(error) => Err(error),
         }
     }
 
-    /// Keeps what a drill showed, in the place of the last one's.
-    pub async fn record_drill(
+    /// Keeps what a restore test showed, in the place of the last one's.
+    pub async fn record_restore_test(
         &self,
         key: &BackupKey,
         instance: &InstanceId,
         id: &SnapshotId,
-        result: &DrillResult,
+        result: &RestoreTestResult,
     ) -> Result<()> {
-        let bytes = manifest::seal(key, Purpose::Drill, instance, id, result);
-        self.put(&Part::Drill.of(instance, id), bytes).await
+        let bytes = manifest::seal(key, Purpose::RestoreTest, instance, id, result);
+        self.put(&Part::RestoreTest.of(instance, id), bytes).await
     }
 
     /// Reads all of a stored snapshot and checks everything: the seals of manifest and data, etcd's own hash,
@@ -308,7 +308,7 @@ impl Repository {
     /// Removes a snapshot: from then on it is not listed, even if this breaks off. Needs no key, so that a
     /// snapshot whose key is lost can be removed too. One that is not there is removed already.
     pub async fn delete(&self, instance: &InstanceId, id: &SnapshotId) -> Result<()> {
-        for part in [Part::Manifest, Part::Drill, Part::Data] {
+        for part in [Part::Manifest, Part::RestoreTest, Part::Data] {
             self.store.delete(&part.of(instance, id)).await?;
         }
         Ok(())
@@ -319,7 +319,7 @@ impl Repository {
     /// Answers the IDs of what was removed.
     pub async fn collect_orphans(&self, instance: &InstanceId, before: Timestamp) -> Result<Vec<SnapshotId>> {
         let mut orphans = BTreeSet::new();
-        for part in [Part::Data, Part::Drill] {
+        for part in [Part::Data, Part::RestoreTest] {
             // Looked at before the manifests: what is listed later was finished in between.
             let old = self.ids(part, instance).await?.filter(|(_, written_at)| *written_at < before);
             orphans.extend(old.map(|(id, _)| id));
@@ -328,7 +328,7 @@ impl Repository {
             orphans.remove(&id);
         }
         for id in &orphans {
-            for part in [Part::Drill, Part::Data] {
+            for part in [Part::RestoreTest, Part::Data] {
                 self.store.delete(&part.of(instance, id)).await?;
             }
             tracing::info!(%instance, snapshot = %id, "removed what was left of an unfinished snapshot");

@@ -16,8 +16,8 @@ use std::{
 };
 
 use cetcd_backup::{
-    DrillOutcome, DrillResult, Error, Location, Progress, Repository, RestoreTester, RestoreTool, RestoredMember,
-    drill::remove_leftovers, restore::DEFAULT_BUMP, store,
+    Error, Location, Progress, Repository, RestoreTestOutcome, RestoreTestResult, RestoreTester, RestoreTool,
+    RestoredMember, restore::DEFAULT_BUMP, restore_test::remove_leftovers, store,
 };
 use cetcd_core::{
     EtcdVersion,
@@ -43,17 +43,17 @@ fn in_folder(folder: &Path) -> Repository {
 }
 
 /// Where and with what a restore test is made.
-struct DrillOptions {
+struct TestOptions {
     work_dir: PathBuf,
     version: EtcdVersion,
     binaries: cetcd_etcd::Binaries,
 }
 
 /// Tests the snapshot `snap-1` on this machine.
-async fn tested(repository: &Repository, options: &DrillOptions) -> Result<DrillResult, Error> {
+async fn tested(repository: &Repository, options: &TestOptions) -> Result<RestoreTestResult, Error> {
     let tester = RestoreTester { work_dir: options.work_dir.clone(), binaries: options.binaries.clone() };
     let job = |plain: PathBuf, test| async move { tester.test(&plain, &test, jiff::Timestamp::now()).await };
-    repository.drill(&key(), &instance(), &id("snap-1"), &options.version, &options.work_dir, job).await
+    repository.test_restore(&key(), &instance(), &id("snap-1"), &options.version, &options.work_dir, job).await
 }
 
 fn admin() -> LiveAdmin {
@@ -179,7 +179,7 @@ fn status(version: &EtcdVersion, file: &Path) -> (u32, i64) {
     (u32::try_from(said["hash"].as_u64().unwrap()).unwrap(), said["revision"].as_i64().unwrap())
 }
 
-/// Taken, checked against etcd's own tool, drilled, restored to a new cluster, and compared.
+/// Taken, checked against etcd's own tool, tested, restored to a new cluster, and compared.
 async fn there_and_back(version: EtcdVersion) {
     let work = tempfile::tempdir().unwrap();
     let repository = in_folder(&work.path().join("backups"));
@@ -202,18 +202,18 @@ async fn there_and_back(version: EtcdVersion) {
     assert_eq!(manifest.contents.buckets["lease"].0, 1);
     assert_eq!(manifest.contents.buckets["authUsers"].0, 2);
 
-    // Drilled.
+    // The restore test.
     let binaries = etcd::versions().binaries(&version).unwrap();
-    let drills = work.path().join("drills");
-    let options = DrillOptions { work_dir: drills.clone(), version: version.clone(), binaries: binaries.clone() };
-    let drill = tested(&repository, &options).await.unwrap();
-    assert_eq!(drill.outcome, DrillOutcome::Passed);
-    assert_eq!((drill.revision, drill.keys), (manifest.contents.revision, manifest.contents.keys));
+    let restore_tests = work.path().join("drills");
+    let options = TestOptions { work_dir: restore_tests.clone(), version: version.clone(), binaries: binaries.clone() };
+    let restore_test = tested(&repository, &options).await.unwrap();
+    assert_eq!(restore_test.outcome, RestoreTestOutcome::Passed);
+    assert_eq!((restore_test.revision, restore_test.keys), (manifest.contents.revision, manifest.contents.keys));
     let source_hash = admin().hash_kv(&source.target, manifest.contents.revision).await.unwrap();
-    assert_eq!(drill.hash_kv, Some(source_hash.hash));
-    assert_eq!(files(&drills), [""; 0]);
+    assert_eq!(restore_test.hash_kv, Some(source_hash.hash));
+    assert_eq!(files(&restore_tests), [""; 0]);
     let listed = repository.list(&key(), &instance()).await.unwrap().snapshots;
-    assert_eq!(listed[0].drill.as_ref(), Some(&drill));
+    assert_eq!(listed[0].restore_test.as_ref(), Some(&restore_test));
 
     // Restored, with the old member still there: nothing of the new one may find it.
     let tool = RestoreTool::find(&version, &binaries).await.unwrap();
@@ -258,7 +258,7 @@ async fn there_and_back(version: EtcdVersion) {
     client.auth_client().authenticate("alice".to_owned(), "wonderland".to_owned()).await.unwrap();
     client.auth_client().authenticate("root".to_owned(), PASSWORD.to_owned()).await.unwrap();
     if bump.is_some() {
-        // A watcher from before is told, rather than waiting for ever.
+        // A watcher from before gets an error, rather than waiting for ever.
         let from = WatchOptions::new().with_start_revision(manifest.contents.revision + 1);
         let mut watch = client.watch("/key/0001", Some(from)).await.unwrap();
         let reported = async {
@@ -346,7 +346,7 @@ async fn a_snapshot_of_each_version_proves_to_restore_with_leases_and_users() {
 }
 
 /// A member of the newest version with some keys, and a snapshot of it.
-async fn taken(work: &Path) -> (Repository, DrillOptions) {
+async fn taken(work: &Path) -> (Repository, TestOptions) {
     let version = one_of_each().swap_remove(0);
     let repository = in_folder(&work.join("backups"));
     let mut source = etcd::Member::start(&version, true);
@@ -358,11 +358,11 @@ async fn taken(work: &Path) -> (Repository, DrillOptions) {
     let stream = admin().snapshot(&source.target, None).await.unwrap();
     repository.create(&key(), about("snap-1"), stream, &Progress::default()).await.unwrap();
     let binaries = etcd::versions().binaries(&version).unwrap();
-    (repository, DrillOptions { work_dir: work.join("drills"), version, binaries })
+    (repository, TestOptions { work_dir: work.join("drills"), version, binaries })
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drill_with_a_damaged_snapshot_fails_and_says_so() {
+async fn a_restore_test_with_a_damaged_snapshot_fails_and_says_so() {
     let work = tempfile::tempdir().unwrap();
     let (repository, options) = taken(work.path()).await;
     let data = work.path().join(format!("backups/{}/data/snap-1", instance()));
@@ -370,18 +370,21 @@ async fn a_drill_with_a_damaged_snapshot_fails_and_says_so() {
     let middle = bytes.len() / 2;
     bytes[middle] ^= 0x10;
     fs::write(&data, bytes).unwrap();
-    let drill = tested(&repository, &options).await.unwrap();
-    assert!(matches!(&drill.outcome, DrillOutcome::Failed(reason) if reason.contains("damaged")), "{drill:?}");
-    let kept = repository.drill_result(&key(), &instance(), &id("snap-1")).await.unwrap();
-    assert_eq!(kept, Some(drill));
+    let restore_test = tested(&repository, &options).await.unwrap();
+    assert!(
+        matches!(&restore_test.outcome, RestoreTestOutcome::Failed(reason) if reason.contains("damaged")),
+        "{restore_test:?}"
+    );
+    let kept = repository.restore_test_result(&key(), &instance(), &id("snap-1")).await.unwrap();
+    assert_eq!(kept, Some(restore_test));
     assert_eq!(files(&options.work_dir), [""; 0]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn what_a_drill_left_that_was_killed_is_ended_and_removed() {
+async fn what_a_restore_test_left_that_was_killed_is_ended_and_removed() {
     let work = tempfile::tempdir().unwrap();
     let (_, options) = taken(work.path()).await;
-    // As a drill leaves it whose process was killed: its folder, whose lock no process holds, and a process that
+    // As a restore test leaves it whose process was killed: its folder, whose lock no process holds, and a process that
     // works in it and says so.
     let place = options.work_dir.join("drill-abc");
     fs::create_dir_all(&place).unwrap();
@@ -409,7 +412,7 @@ async fn what_a_drill_left_that_was_killed_is_ended_and_removed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_drill_that_gives_way_leaves_nothing() {
+async fn a_restore_test_that_gives_way_leaves_nothing() {
     let work = tempfile::tempdir().unwrap();
     let (repository, options) = taken(work.path()).await;
     let deadline = Instant::now() + Duration::from_mins(1);
@@ -426,5 +429,5 @@ async fn a_drill_that_gives_way_leaves_nothing() {
     }
     // With its member.
     until(&|found| found.is_empty()).await;
-    assert_eq!(repository.drill_result(&key, &instance, &id).await.unwrap(), None);
+    assert_eq!(repository.restore_test_result(&key, &instance, &id).await.unwrap(), None);
 }

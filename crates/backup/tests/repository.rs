@@ -6,7 +6,7 @@ mod support;
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use bytes::Bytes;
-use cetcd_backup::{BackupKey, DrillOutcome, DrillResult, Error, Progress};
+use cetcd_backup::{BackupKey, Error, Progress, RestoreTestOutcome, RestoreTestResult};
 use cetcd_core::InstanceId;
 use cetcd_etcd::SnapshotStream;
 use futures::StreamExt;
@@ -36,16 +36,16 @@ async fn what_was_stored_comes_back_to_the_byte() {
 }
 
 #[tokio::test]
-async fn a_listing_has_what_is_whole_the_newest_first_with_what_drills_showed() {
+async fn a_listing_has_what_is_whole_the_newest_first_with_what_restore_tests_showed() {
     let folder = tempfile::tempdir().unwrap();
     let repository = in_folder(folder.path());
     assert!(repository.list(&key(), &instance()).await.unwrap().snapshots.is_empty());
     for name in ["snap-b", "snap-a"] {
         repository.create(&key(), about(name), stream(database(3).snapshot()), &Progress::default()).await.unwrap();
     }
-    let drill = DrillResult {
+    let restore_test = RestoreTestResult {
         started_at: Timestamp::UNIX_EPOCH,
-        outcome: DrillOutcome::Failed("it did not serve".to_owned()),
+        outcome: RestoreTestOutcome::Failed("it did not serve".to_owned()),
         etcd_version: "v3.5.30".parse().unwrap(),
         fetch_ms: 1,
         restore_ms: 2,
@@ -54,11 +54,11 @@ async fn a_listing_has_what_is_whole_the_newest_first_with_what_drills_showed() 
         keys: 5,
         hash_kv: Some(6),
     };
-    repository.record_drill(&key(), &instance(), &id("snap-b"), &drill).await.unwrap();
+    repository.record_restore_test(&key(), &instance(), &id("snap-b"), &restore_test).await.unwrap();
     let listing = repository.list(&key(), &instance()).await.unwrap();
     let listed: Vec<_> = listing.snapshots.iter().map(|stored| stored.manifest.about.id.as_str()).collect();
     assert_eq!(listed, ["snap-a", "snap-b"]);
-    assert_eq!((&listing.snapshots[0].drill, &listing.snapshots[1].drill), (&None, &Some(drill)));
+    assert_eq!((&listing.snapshots[0].restore_test, &listing.snapshots[1].restore_test), (&None, &Some(restore_test)));
     assert!(listing.unusable.is_empty());
 }
 
@@ -98,7 +98,7 @@ async fn a_stream_that_is_not_whole_leaves_nothing() {
 }
 
 #[tokio::test]
-async fn a_snapshot_that_is_given_up_half_way_leaves_nothing() {
+async fn a_snapshot_that_is_abandoned_half_way_leaves_nothing() {
     let folder = tempfile::tempdir().unwrap();
     let repository = in_folder(folder.path());
     let begun = std::sync::Arc::new(tokio::sync::Notify::new());
@@ -168,7 +168,7 @@ async fn a_deletion_that_broke_off_shows_nothing_and_is_cleaned_up() {
 }
 
 #[tokio::test]
-async fn data_that_are_gone_are_told_from_a_snapshot_that_never_was() {
+async fn data_that_are_gone_are_distinguished_from_a_snapshot_that_never_was() {
     let folder = tempfile::tempdir().unwrap();
     let repository = in_folder(folder.path());
     repository.create(&key(), about("snap-1"), stream(database(3).snapshot()), &Progress::default()).await.unwrap();

@@ -109,7 +109,7 @@ async fn what_fails_now_and_then_is_tried_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_full_bucket_is_told_as_such_and_nothing_is_listed() {
+async fn a_full_bucket_is_reported_as_such_and_nothing_is_listed() {
     let Some(bucket) = Bucket::make().await else { return };
     bucket.way.meet(is_part, [Fault::Answer(507); 20]);
     let error = bucket.create("snap-1", large()).await.unwrap_err();
@@ -140,7 +140,7 @@ async fn what_a_person_has_to_set_right_is_not_tried_again() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_storage_that_is_away_is_told_as_such() {
+async fn a_storage_that_is_away_is_reported_as_such() {
     let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
     let away = open(&format!("s3://backups-1250000000?endpoint=http://127.0.0.1:{port}"));
     let error = away.list(&key(), &instance()).await.unwrap_err();

@@ -61,7 +61,7 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     section.rows.push(
         Row::new("the same, the fastest turn of each", seconds(fastest))
             .against(format!("by hand {}", seconds(fastest_by_hand)))
-            .ratio(fastest / fastest_by_hand),
+            .ratio_to_hold(fastest / fastest_by_hand, Target::AtMost(1.15)),
     );
     section.rows.push(Row::new("create → the last of the members is started", spread_seconds(&starting)));
     section.rows.push(Row::new("create → all five steps", spread_seconds(&complete)));

@@ -95,7 +95,7 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     section.rows.push(
         Row::new(format!("signed {ACTION}, {connections} connections"), spread_rate(&ours.per_second))
             .against(format!("bare hyper {}", spread_rate(&theirs.per_second)))
-            .ratio_to_hold(ratio, Target::AtLeast(0.6)),
+            .ratio_to_hold(ratio, Target::AtLeast(0.7)),
     );
     section
         .rows

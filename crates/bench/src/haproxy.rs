@@ -76,8 +76,8 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
 async fn compare(bench: &Bench, connections: usize, mut relays: [Relay; 2]) -> Result<[Side; 2]> {
     let (rounds, length) = if bench.quick { (3, Duration::from_millis(700)) } else { (7, Duration::from_secs(2)) };
     for round in 0..rounds {
-        for turn in [0, 1] {
-            let relay = &mut relays[(round + turn) % 2];
+        for side in [0, 1] {
+            let relay = &mut relays[(round + side) % 2];
             let before = processor_seconds(relay.pid)?;
             let (per_second, latencies) = reads(&relay.clients, length).await?;
             let used = processor_seconds(relay.pid)? - before;
@@ -189,7 +189,9 @@ impl HaProxy {
         let file: PathBuf = home.join("haproxy.cfg");
         fs::write(&file, config)?;
         let log = fs::File::create(home.join("haproxy.log"))?;
-        let mut command = Command::new(program);
+        // The kernel shares the processor out by session, and the endpoint has one of its own.
+        let mut command = Command::new("setsid");
+        command.arg(program);
         command.arg("-db").arg("-f").arg(&file).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
         let mut haproxy = Self { child: command.spawn().context("cannot run HAProxy")?, address };
         while TcpStream::connect(address).is_err() {

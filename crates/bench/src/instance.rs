@@ -15,8 +15,8 @@ use crate::{
     server::Server,
 };
 
-/// Between two looks at what is being made or deleted: short against what it adds to the time measured.
-const LOOK: Duration = Duration::from_millis(10);
+/// Between two observations of what is being made or deleted: short against what it adds to the time measured.
+const POLL_EVERY: Duration = Duration::from_millis(10);
 /// When to give up.
 const LIMIT: Duration = Duration::from_secs(180);
 
@@ -154,19 +154,19 @@ fn credentials(value: &Value) -> Option<Credentials> {
 }
 
 /// Looks until there is something to see.
-pub async fn until<T>(what: &str, look: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
-    until_every(LOOK, what, look).await
+pub async fn until<T>(what: &str, observe: impl AsyncFnMut() -> Result<Option<T>>) -> Result<T> {
+    until_every(POLL_EVERY, what, observe).await
 }
 
-/// The same with another pause between two looks.
+/// The same with another pause between two observations.
 pub async fn until_every<T>(
     pause: Duration,
     what: &str,
-    mut look: impl AsyncFnMut() -> Result<Option<T>>,
+    mut observe: impl AsyncFnMut() -> Result<Option<T>>,
 ) -> Result<T> {
     let began = Instant::now();
     loop {
-        if let Some(found) = look().await? {
+        if let Some(found) = observe().await? {
             return Ok(found);
         }
         if began.elapsed() > LIMIT {

@@ -56,7 +56,7 @@ struct Arguments {
     /// Parts to run; all where absent
     #[arg(long, value_enum, value_delimiter = ',')]
     only: Vec<Part>,
-    /// Fewer and shorter rounds: for a look, not for the record
+    /// Fewer and shorter rounds: for a first impression, not for the record
     #[arg(long)]
     quick: bool,
     /// The HAProxy that the endpoint is compared with

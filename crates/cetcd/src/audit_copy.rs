@@ -14,7 +14,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::system::write_private;
 
-/// Between two looks at the log.
+/// Between two reads of the log.
 const EVERY: Duration = Duration::from_secs(2);
 /// The longest pause after a failure.
 const LONGEST: Duration = Duration::from_secs(60);

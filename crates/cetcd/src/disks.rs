@@ -1,4 +1,4 @@
-//! The folders that this service itself writes to. What members write to is told by what runs them.
+//! The folders that this service itself writes to. What members write to is reported by what runs them.
 
 use std::path::{Path, PathBuf};
 

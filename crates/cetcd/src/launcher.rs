@@ -7,7 +7,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, drill};
+use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, restore_test};
 use cetcd_core::{
     EtcdVersion,
     backup::{RestoreFindings, RestoreTest},
@@ -21,19 +21,19 @@ use cetcd_runtime::{CommandLine, Error, Launcher, PlainSnapshot, Software, proce
 pub struct HostSoftware {
     installer: Arc<dyn Installer>,
     /// Where the throw-away members of restore tests are.
-    drills: PathBuf,
+    restore_tests: PathBuf,
 }
 
 impl HostSoftware {
     /// What `installer` has and brings. Removes what restore tests of an earlier process left in the data directory `dir`.
     pub async fn open(installer: Arc<dyn Installer>, dir: &Path) -> Arc<Self> {
-        let drills = dir.join(crate::storage::WORK_DIR).join("drills");
-        let cleared = drills.clone();
+        let restore_tests = dir.join(crate::storage::WORK_DIR).join("drills");
+        let cleared = restore_tests.clone();
         // What stays costs space until the next start; it is no reason not to serve.
-        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || drill::remove_leftovers(&cleared)).await {
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(move || restore_test::remove_leftovers(&cleared)).await {
             tracing::warn!(%error, "what restore tests left in the data directory stays for now");
         }
-        Arc::new(Self { installer, drills })
+        Arc::new(Self { installer, restore_tests })
     }
 
     /// The version's binaries, brought only where they are not there: one that is no longer offered is still used.
@@ -66,7 +66,8 @@ impl Software for HostSoftware {
     }
 
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
-        let tester = RestoreTester { work_dir: self.drills.clone(), binaries: self.binaries(&test.version).await? };
+        let tester =
+            RestoreTester { work_dir: self.restore_tests.clone(), binaries: self.binaries(&test.version).await? };
         tester.test(file, test, jiff::Timestamp::now()).await.map_err(of_tool)
     }
 

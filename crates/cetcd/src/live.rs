@@ -20,10 +20,10 @@ use cetcd_etcd::{
 };
 use cetcd_gateway::service::LiveClusters;
 use cetcd_monitor::{Disk, LiveMembers};
-use cetcd_runtime::process::{Place, look};
+use cetcd_runtime::process::{Place, measure};
 
-/// How long a look at file systems may take.
-const LOOK: Duration = Duration::from_secs(2);
+/// How long an observation of file systems may take.
+const POLL_EVERY: Duration = Duration::from_secs(2);
 
 /// Live members, asked with the certificates that the controller has opened.
 pub struct Live {
@@ -68,9 +68,9 @@ impl LiveMembers for Live {
     async fn disks(&self) -> Vec<Disk> {
         let places = self.places.clone();
         // One that does not answer, as a network's may, does not delay the others.
-        let own = tokio::task::spawn_blocking(move || look(&places));
-        let own = tokio::time::timeout(LOOK, own);
-        let of_members = tokio::time::timeout(LOOK, self.world.members.disks());
+        let own = tokio::task::spawn_blocking(move || measure(&places));
+        let own = tokio::time::timeout(POLL_EVERY, own);
+        let of_members = tokio::time::timeout(POLL_EVERY, self.world.members.disks());
         let (own, of_members) = tokio::join!(own, of_members);
         let own = own.ok().and_then(Result::ok).unwrap_or_default();
         merged(own.into_iter().chain(of_members.ok().and_then(Result::ok).unwrap_or_default()))

@@ -19,7 +19,7 @@ use prometheus_client::{
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Between two looks at what instances have.
+/// Between two observations of what instances have.
 const EVERY: Duration = Duration::from_secs(60);
 /// What is not recorded yet is no older.
 const RECORD_EVERY: SignedDuration = SignedDuration::from_hours(1);
@@ -39,8 +39,8 @@ pub struct Meter {
     months: u32,
     /// What is being counted; absent until it was read how far the records go.
     counted: Option<HashMap<InstanceId, Counted>>,
-    /// The last look, by the clock and by the time that passes.
-    looked: (Timestamp, Instant),
+    /// The last observation, by the clock and by the time that passes.
+    observed_at: (Timestamp, Instant),
     metrics: Family<Labels, Counter>,
 }
 
@@ -65,14 +65,14 @@ impl Meter {
         let help =
             "What instances of an account have used since the start of the service: each unit counts once a second";
         registry.register("cetcd_usage_seconds", help, metrics.clone());
-        let looked = (clock.now(), Instant::now());
-        Self { store, view, clock, months, counted: None, looked, metrics }
+        let observed_at = (clock.now(), Instant::now());
+        Self { store, view, clock, months, counted: None, observed_at, metrics }
     }
 
     /// Counts until `stop`. What is not recorded then is counted at the next start.
     pub async fn run(mut self, stop: CancellationToken) {
         loop {
-            if let Err(error) = self.look().await {
+            if let Err(error) = self.observe().await {
                 tracing::warn!(%error, "what instances use could not be recorded; it is counted on");
             }
             tokio::select! {
@@ -82,11 +82,11 @@ impl Meter {
         }
     }
 
-    async fn look(&mut self) -> cetcd_store::Result<()> {
-        let (now, passed) = (self.clock.now(), self.looked.1.elapsed());
-        let set_by = now.duration_since(self.looked.0) - SignedDuration::try_from(passed).unwrap_or_default();
-        let is_new_day = self.counted.is_none() || day(self.looked.0) != day(now);
-        self.looked = (now, Instant::now());
+    async fn observe(&mut self) -> cetcd_store::Result<()> {
+        let (now, passed) = (self.clock.now(), self.observed_at.1.elapsed());
+        let set_by = now.duration_since(self.observed_at.0) - SignedDuration::try_from(passed).unwrap_or_default();
+        let is_new_day = self.counted.is_none() || day(self.observed_at.0) != day(now);
+        self.observed_at = (now, Instant::now());
         let mut counted = match self.counted.take() {
             Some(counted) => counted,
             None => self.resumed(now).await?,
@@ -277,9 +277,9 @@ mod tests {
         }
 
         /// The time passes, and a meter looks that took over from the one before.
-        async fn look(&self, time: &str) {
+        async fn observe(&self, time: &str) {
             *self.clock.0.lock().unwrap() = at(time);
-            self.meter().await.look().await.unwrap();
+            self.meter().await.observe().await.unwrap();
         }
 
         /// Hours of members by day.
@@ -295,14 +295,14 @@ mod tests {
     async fn members_are_counted_by_the_hour_and_day_across_starts_of_the_service() {
         let bench = Bench::new().await;
         let mut meter = bench.meter().await;
-        meter.look().await.unwrap();
+        meter.observe().await.unwrap();
         assert_eq!(bench.used("2026-12").await, [], "nothing has been used yet");
         *bench.clock.0.lock().unwrap() = at("2026-12-24T12:00:00Z");
         // The clock of this test moves by itself: that is not a clock that was set.
-        meter.looked.0 = at("2026-12-24T12:00:00Z");
-        meter.look().await.unwrap();
+        meter.observed_at.0 = at("2026-12-24T12:00:00Z");
+        meter.observe().await.unwrap();
         assert_eq!(bench.used("2026-12").await, [(24, 2)]);
-        bench.look("2026-12-25T01:00:00Z").await;
+        bench.observe("2026-12-25T01:00:00Z").await;
         assert_eq!(bench.used("2026-12").await, [(24, 14), (25, 1)]);
     }
 
@@ -310,12 +310,12 @@ mod tests {
     async fn a_clock_that_is_set_is_no_time_that_has_passed() {
         let bench = Bench::new().await;
         let mut meter = bench.meter().await;
-        meter.look().await.unwrap();
+        meter.observe().await.unwrap();
         *bench.clock.0.lock().unwrap() = at("2027-02-01T00:00:00Z");
         bench.resize(3).await;
         let (view, _follow) = View::follow(Arc::clone(&bench.store) as _).await.unwrap();
         meter.view = view;
-        meter.look().await.unwrap();
+        meter.observe().await.unwrap();
         assert!(bench.used("2027-01").await.is_empty());
     }
 
@@ -323,12 +323,12 @@ mod tests {
     async fn what_an_instance_used_stays_known_when_it_is_gone() {
         let bench = Bench::new().await;
         let mut meter = bench.meter().await;
-        meter.look().await.unwrap();
+        meter.observe().await.unwrap();
         bench.remove().await;
         let (view, _follow) = View::follow(Arc::clone(&bench.store) as _).await.unwrap();
-        (meter.view, meter.looked.0) = (view, at("2026-12-24T13:00:00Z"));
+        (meter.view, meter.observed_at.0) = (view, at("2026-12-24T13:00:00Z"));
         *bench.clock.0.lock().unwrap() = at("2026-12-24T13:00:00Z");
-        meter.look().await.unwrap();
+        meter.observe().await.unwrap();
         assert_eq!(bench.used("2026-12").await, [(24, 3)]);
         assert!(meter.counted.unwrap().is_empty());
     }

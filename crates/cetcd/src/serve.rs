@@ -1,5 +1,7 @@
 //! `cetcd serve`: opens what is on disk, puts the parts together, and runs them until told to stop.
 
+mod options;
+
 use std::{
     net::SocketAddr,
     path::{Path, PathBuf},
@@ -7,7 +9,7 @@ use std::{
     time::Duration,
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result};
 use cetcd_agent::RemoteMembers;
 use cetcd_alert::{AlertMetrics, Deliveries, Https, Instances};
 use cetcd_controller::{
@@ -15,7 +17,7 @@ use cetcd_controller::{
     backups::{BackupMetrics, Slots, StoredBackups},
     prometheus::PrometheusWorld,
 };
-use cetcd_core::{Clock, instance::Resources, network::Networks, policies::Policies};
+use cetcd_core::{Clock, network::Networks, policies::Policies};
 use cetcd_etcd::{client::LiveAdmin, versions::Versions};
 use cetcd_gateway::{
     Accounts, AuditOptions, Credentials, EventStreams, Gateway, RequestStore, SignIn,
@@ -24,8 +26,8 @@ use cetcd_gateway::{
 };
 use cetcd_monitor::{LiveMembers, Monitor};
 use cetcd_runtime::{
-    CommandLine, Members, Software,
-    process::{self, AddressMode, ProcessEndpoints, ProcessMembers},
+    Members, Software,
+    process::{self, ProcessEndpoints, ProcessMembers},
 };
 use cetcd_store::{
     Store,
@@ -38,6 +40,8 @@ use secrecy::ExposeSecret;
 use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+pub use self::options::versions;
+use self::options::{endpoint_command, gateway_options, own_command, runtime_options};
 use crate::{
     advisories,
     audit_copy::AuditCopy,
@@ -65,8 +69,8 @@ pub const AUDIT_FILE: &str = "audit.log";
 /// There while the first key pair is still to be written to its file.
 pub const CREDENTIALS_OWED_FILE: &str = "credentials.owed";
 
-/// How long readiness waits for the first look at every instance.
-const FIRST_LOOK: Duration = Duration::from_secs(10);
+/// How long readiness waits for the first observation of every instance.
+const FIRST_OBSERVATION: Duration = Duration::from_secs(10);
 
 fn issuer(settings: &Settings) -> PkiIssuer {
     let certificates = &settings.certificates;
@@ -83,7 +87,7 @@ struct Base {
     store: Arc<dyn Store>,
     view: Arc<View>,
     versions: Arc<Versions>,
-    /// The one that is told the passwords.
+    /// The one that knows the passwords.
     admin: Arc<LiveAdmin>,
     networks: Arc<Networks>,
 }
@@ -143,9 +147,9 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         let (settings, dir, tls) = (base.settings.clone(), base.dir.clone(), tls.is_some());
         move || watching::service(&settings, &dir, address, tls)
     };
-    let (tell, service) = watch::channel(reached()?);
+    let (publish, service) = watch::channel(reached()?);
     let prometheus = prometheus(&base, &world, service).await?;
-    gateway.tell_targets_by(Arc::new(StoredTargets {
+    gateway.serve_discovery(Arc::new(StoredTargets {
         store: Arc::clone(&base.store),
         sealer: base.sealer.clone(),
         view: Arc::clone(&base.view),
@@ -168,16 +172,16 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         stop.clone(),
     ));
     // A Prometheus that watches instances verifies the API, too.
-    let renewed = move || reached().map(|now| drop(tell.send_replace(now)));
+    let renewed = move || reached().map(|now| drop(publish.send_replace(now)));
     background.spawn(tls::keep_current(presented, renewed, reload, stop.clone()));
     background.spawn(monitor.run(stop.clone()));
     background.spawn(guarded(follow_view, stop.clone()));
     background.spawn(prometheus.run(stop.clone()));
     let controller = Controller::new(world, base.view, controller_metrics, cetcd_controller::Options::default());
-    let (looked, first_look) = tokio::sync::oneshot::channel();
-    background.spawn(controller.run(stop.clone(), looked));
-    let looked_at_all = CancellationToken::new();
-    let (begin_alerts, stopped) = (looked_at_all.clone(), stop.clone());
+    let (observed, first_observation) = tokio::sync::oneshot::channel();
+    background.spawn(controller.run(stop.clone(), observed));
+    let all_observed = CancellationToken::new();
+    let (begin_alerts, stopped) = (all_observed.clone(), stop.clone());
     background.spawn(async move {
         // What was recorded before the start may be long over.
         tokio::select! {
@@ -187,10 +191,10 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     });
     let mut trouble = state.store.trouble();
     let ready = async {
-        // Ready means that what is told of the instances is true; one that cannot be looked at must not keep
+        // Ready means that what is reported of the instances is true; one that cannot be observed must not keep
         // the others from being served.
-        let _ = tokio::time::timeout(FIRST_LOOK, first_look).await;
-        looked_at_all.cancel();
+        let _ = tokio::time::timeout(FIRST_OBSERVATION, first_observation).await;
+        all_observed.cancel();
         // And that changes are taken.
         while !stop.is_cancelled() {
             gateway.set_ready(trouble.borrow_and_update().is_none());
@@ -448,66 +452,6 @@ async fn open_accounts(base: &Base, stop: &CancellationToken) -> Result<Arc<Acco
 fn preferred_region(regions: &[String]) -> &str {
     let known = regions.iter().find(|region| *region == "ap-guangzhou");
     known.or(regions.first()).map_or("ap-guangzhou", String::as_str)
-}
-
-/// Etcd's binaries: in the folder of the settings, else in the user's cache folder, which `make versions` fills.
-pub fn versions(settings: &Settings) -> Result<Versions> {
-    let mut options = cetcd_etcd::versions::Options::new(settings.etcd.dir()?);
-    options.url_template = settings.etcd.download.then(|| settings.etcd.download_url.clone());
-    options.search_path = settings.etcd.search_path;
-    for (version, sum) in &settings.etcd.sums {
-        let version = version.parse().map_err(|reason| anyhow::anyhow!("`etcd.sums`: {reason}"))?;
-        let sum = cetcd_etcd::catalogue::parse_sum(sum)
-            .with_context(|| format!("`etcd.sums`: the sum of {version} is not 64 hexadecimal digits"))?;
-        options.sums.insert(version, sum);
-    }
-    Ok(Versions::new(options))
-}
-
-/// What runs the endpoint process.
-fn endpoint_command(options: &process::Options) -> Result<CommandLine> {
-    let dir = process::endpoint_dir(&options.root);
-    own_command(&["endpoint", "--dir", dir.to_str().context("the data directory's path is not UTF-8")?])
-}
-
-/// How members and the endpoint are run as processes of this machine.
-pub fn runtime_options(settings: &Settings, dir: &Path) -> Result<process::Options> {
-    let mut options = process::Options::new(dir.join("runtime"), settings.networks.clone());
-    options.session_wrapper = Some(own_command(&["exec-session", "--"])?);
-    if let Some(block) = settings.runtime.address_block {
-        options.addresses = AddressMode::Block(block);
-    }
-    options.internet = settings.internet.range()?;
-    options.connections = settings.limits.connections_per_instance;
-    options.default_resources = match (settings.runtime.member_cpu, settings.runtime.member_memory_gib) {
-        (Some(cpu), Some(memory_gib)) => Some(Resources { cpu, memory_gib }),
-        (None, None) => None,
-        _ => bail!("`runtime.member_cpu` and `runtime.member_memory_gib` go together: set both or neither"),
-    };
-    Ok(options)
-}
-
-/// This binary, with other arguments.
-fn own_command(arguments: &[&str]) -> Result<CommandLine> {
-    let program = std::env::current_exe().context("cannot tell where this binary is")?;
-    Ok(CommandLine { program, arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect() })
-}
-
-fn gateway_options(settings: &Settings, dir: &Path) -> cetcd_gateway::Options {
-    cetcd_gateway::Options {
-        regions: settings.regions.clone(),
-        service_domains: settings.service_domains.clone(),
-        trusted_proxies: settings.trusted_proxies.clone(),
-        // It was checked when the settings were read.
-        path: settings.console.path().unwrap_or_else(|_| "/".to_owned()),
-        metrics_networks: settings.metrics_networks.clone(),
-        requests_per_second: settings.limits.requests_per_second,
-        caps: settings.limits.caps(),
-        offline_actions: settings.offline_actions.clone(),
-        max_connections: settings.limits.connections,
-        audit: Some(AuditOptions::new(dir.join(AUDIT_FILE))),
-        ..cetcd_gateway::Options::default()
-    }
 }
 
 /// Tells where the service is, and answers its URL.

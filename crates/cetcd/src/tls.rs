@@ -27,8 +27,8 @@ use crate::{
     system::{private_dir, write_private},
 };
 
-/// How often it is looked whether the certificate is another, as where a program renews it.
-const LOOK_EVERY: Duration = Duration::from_secs(60);
+/// How often it is checked whether the certificate is another, as where a program renews it.
+const POLL_EVERY: Duration = Duration::from_secs(60);
 
 /// The certificate that the API presents, from where it is read.
 pub struct Presented {
@@ -106,7 +106,7 @@ pub async fn keep_current(
         tokio::select! {
             () = stop.cancelled() => return,
             () = reload.notified() => said.clear(),
-            () = tokio::time::sleep(LOOK_EVERY) => {}
+            () = tokio::time::sleep(POLL_EVERY) => {}
         }
         let Some(presented) = presented.clone() else { continue };
         let reloaded = tokio::task::spawn_blocking(move || presented.reload()).await;

@@ -102,14 +102,14 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::MoveLeader { from, id, .. } => {
             let from = subject.target(*from)?;
             let transfer = async {
-                // A leader that hands over drops what followers pass on to it, and their clients wait in vain for seconds.
+                // A leader that transfers leadership drops what followers pass on to it, and their clients wait in vain for seconds.
                 if !world.admin.have_passed_on(&subject.targets(), LONGEST_PASSING_ON).await {
                     let id = &subject.instance.value.id;
                     tracing::info!(instance = %id, "no answer from every member in time; another becomes the leader all the same");
                 }
                 Ok(world.admin.move_leader(&from, *id).await?)
             };
-            endpoint::at_rest(world, subject, LONGEST_TRANSFER, None, transfer).await
+            endpoint::while_paused(world, subject, LONGEST_TRANSFER, None, transfer).await
         }
         Action::RollMember { ordinal } => members::roll(world, subject, *ordinal).await,
         Action::MoveClients { ordinal } => members::move_clients(world, subject, *ordinal).await,
@@ -182,7 +182,7 @@ async fn change_authority(world: &World, subject: &Subject<'_>, to: Handover) ->
     let present = required(subject.issued, "the certificates")?;
     let (issuer, now) = (world.issuer.as_ref(), world.clock.now());
     let (instance, status) = (&subject.instance.value, &subject.status.value);
-    let (all, next) = certificates::handed_over(issuer, instance, status, &present.value, to, now)?;
+    let (all, next) = certificates::after_handover(issuer, instance, status, &present.value, to, now)?;
     let key = records::certificates_key(id);
     let txn = subject
         .unless_changed()

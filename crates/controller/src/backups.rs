@@ -1,13 +1,13 @@
-//! Backups: what the controller asks of object storage, and the keeper of each instance's backups.
+//! Backups: what the controller asks of object storage, and each instance's backup controller.
 //!
 //! ```text
-//!   policies, snapshots ─► core::backup::plan::next ─► one thing: take · begin · collect · delete · drill
+//!   policies, snapshots ─► core::backup::plan::next ─► one thing: take · begin · collect · delete · restore test
 //! ```
 //!
-//! A keeper runs beside the reconciler of its instance, since a snapshot may take minutes and must not keep a member
+//! A backup controller runs beside the reconciler of its instance, since a snapshot may take minutes and must not keep a member
 //! from being healed. What it is about to do is recorded first; what is recorded and cut off is done again.
 
-mod keeper;
+mod controller;
 mod metrics;
 mod moving;
 mod pace;
@@ -20,12 +20,12 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Contents, Drill, Snapshot},
+    backup::{Contents, RestoreTestReport, Snapshot},
 };
 use cetcd_etcd::{Login, admin::Target};
 use cetcd_runtime::Software;
 
-pub use keeper::{BackupOutcome, Keeper};
+pub use controller::{BackupController, BackupOutcome};
 pub use metrics::BackupMetrics;
 pub use slots::Slots;
 pub use stored::{StorageDependencies, StoredBackups};
@@ -40,7 +40,7 @@ pub trait Backups: Send + Sync + 'static {
     async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError>;
 
     /// The snapshots of the instance that are stored whole in `bucket` (the service's own where absent), as records.
-    /// One that cannot be read is left out, and is told of in the log.
+    /// One that cannot be read is left out, and is logged.
     async fn stored(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, BackupError>;
 
     /// Removes the snapshot: first what lists it, then its data. None is fine.
@@ -62,7 +62,11 @@ pub trait Backups: Send + Sync + 'static {
 
     /// Restores the snapshot into a member of its own that is thrown away, and compares. That it does not restore is
     /// an outcome; an error is that it could not be tried.
-    async fn drill(&self, snapshot: &Snapshot, software: &dyn Software) -> Result<Drill, BackupError>;
+    async fn test_restore(
+        &self,
+        snapshot: &Snapshot,
+        software: &dyn Software,
+    ) -> Result<RestoreTestReport, BackupError>;
 }
 
 /// The member that a snapshot is taken from.

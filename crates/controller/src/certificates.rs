@@ -257,10 +257,10 @@ fn handover(all: &InstanceCertificates) -> Handover {
 
 /// The certificates and the status once the change from one CA to the next is as far as `to`, from the step before.
 ///
-/// Clients are told of both CAs from the moment that members begin to trust both, and are given a certificate of the
+/// Clients are given both CAs from the moment that members begin to trust both, and are given a certificate of the
 /// next one when all do. What members show to clients is of the former until the overlap ends: a client that
 /// knows only that CA could not verify anything else.
-pub(crate) fn handed_over(
+pub(crate) fn after_handover(
     issuer: &dyn Issue,
     instance: &Instance,
     status: &Status,

@@ -1,4 +1,4 @@
-//! Drives the reconcilers and the keepers of backups: woken by a change of what is desired, by the end of a process, and by
+//! Drives the reconcilers and the controllers of backups: woken by a change of what is desired, by the end of a process, and by
 //! time.
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
@@ -15,8 +15,8 @@ use tokio::sync::{
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Error, Metrics, Reconciler, Turn, World,
-    backups::{BackupOutcome, Keeper},
+    Error, Metrics, Reconciled, Reconciler, World,
+    backups::{BackupController, BackupOutcome},
     queue::{Again, Queue, Work},
 };
 
@@ -86,42 +86,42 @@ impl Controller {
         Self { world, view, metrics, options }
     }
 
-    /// Runs until cancelled. Members and endpoints go on afterwards. `looked` is sent once every instance that
+    /// Runs until cancelled. Members and endpoints go on afterwards. `observed` is sent once every instance that
     /// was there at the start was observed: what is recorded of them is true again from then on.
-    pub async fn run(self, cancel: CancellationToken, looked: oneshot::Sender<()>) {
+    pub async fn run(self, cancel: CancellationToken, observed: oneshot::Sender<()>) {
         let mut desired = self.view.desired();
         let (mut ended, mut endpoints) = (self.world.members.changes(), self.world.endpoints.changes());
-        let (mut reconcilers, mut keepers) = (Queue::new(), Queue::new());
-        self.attend_all(&mut reconcilers, &mut keepers);
+        let (mut reconcilers, mut backup_controllers) = (Queue::new(), Queue::new());
+        self.attend_all(&mut reconcilers, &mut backup_controllers);
         let mut first: BTreeSet<InstanceId> = self.view.instance_ids().into_iter().collect();
-        let mut looked = Some(looked);
+        let mut observed = Some(observed);
         let mut sweep = tokio::time::interval(Duration::from_secs(3600));
         let mut cut_off = tokio::time::interval(CUT_OFF);
         loop {
             if first.is_empty()
-                && let Some(looked) = looked.take()
+                && let Some(observed) = observed.take()
             {
                 // There may be no receiver left.
-                let _ = looked.send(());
+                let _ = observed.send(());
             }
             tokio::select! {
                 () = cancel.cancelled() => break,
                 _ = sweep.tick() => self.drop_old_tasks().await,
-                _ = cut_off.tick() => self.attend_all(&mut reconcilers, &mut keepers),
+                _ = cut_off.tick() => self.attend_all(&mut reconcilers, &mut backup_controllers),
                 changed = desired.recv() => match changed {
                     Ok(Desired::Instance(id)) => {
-                        self.attend(&id, &mut reconcilers, &mut keepers);
+                        self.attend(&id, &mut reconcilers, &mut backup_controllers);
                         reconcilers.wake(&id);
-                        keepers.wake(&id);
+                        backup_controllers.wake(&id);
                     }
                     Ok(Desired::Backups(id)) => {
-                        self.attend(&id, &mut reconcilers, &mut keepers);
-                        keepers.wake(&id);
+                        self.attend(&id, &mut reconcilers, &mut backup_controllers);
+                        backup_controllers.wake(&id);
                     }
                     Ok(Desired::Everything) | Err(RecvError::Lagged(_)) => {
-                        self.attend_all(&mut reconcilers, &mut keepers);
+                        self.attend_all(&mut reconcilers, &mut backup_controllers);
                         reconcilers.wake_all();
-                        keepers.wake_all();
+                        backup_controllers.wake_all();
                     }
                     Err(RecvError::Closed) => break,
                 },
@@ -136,29 +136,29 @@ impl Controller {
                         self.metrics.forgot(&id);
                     }
                 }
-                id = keepers.next() => {
-                    if !keepers.has(&id) {
+                id = backup_controllers.next() => {
+                    if !backup_controllers.has(&id) {
                         self.world.backup_metrics.forgot(&id);
                     }
                 }
             }
         }
-        tokio::join!(reconcilers.stop(), keepers.stop());
+        tokio::join!(reconcilers.stop(), backup_controllers.stop());
     }
 
     /// Sees to it that every instance has its work. All are there before the first begins: what one may do depends on what
     /// others have begun.
-    fn attend_all(&self, reconcilers: &mut Queue<Reconciling>, keepers: &mut Queue<Keeping>) {
+    fn attend_all(&self, reconcilers: &mut Queue<Reconciling>, backup_controllers: &mut Queue<BackingUp>) {
         for id in self.view.instance_ids() {
-            self.attend(&id, reconcilers, keepers);
+            self.attend(&id, reconcilers, backup_controllers);
         }
         for id in self.view.backed_up_ids() {
-            self.attend(&id, reconcilers, keepers);
+            self.attend(&id, reconcilers, backup_controllers);
         }
     }
 
     /// Begins the work of an instance that has none.
-    fn attend(&self, id: &InstanceId, reconcilers: &mut Queue<Reconciling>, keepers: &mut Queue<Keeping>) {
+    fn attend(&self, id: &InstanceId, reconcilers: &mut Queue<Reconciling>, backup_controllers: &mut Queue<BackingUp>) {
         let is_there = self.view.instance(id).is_some();
         let pace =
             || Pace { options: self.options.clone(), view: Arc::clone(&self.view), pause: self.options.shortest_pause };
@@ -169,9 +169,9 @@ impl Controller {
         }
         // Of an instance that is gone, backups may be left that are to be removed.
         let is_to_be_removed = || self.view.snapshots_of(id).iter().any(|snapshot| snapshot.deleting);
-        if !keepers.has(id) && (is_there || is_to_be_removed()) {
-            keepers.add(id.clone(), |woken| Keeping {
-                keeper: Keeper::new(self.world.clone(), id.clone()).woken_by(woken),
+        if !backup_controllers.has(id) && (is_there || is_to_be_removed()) {
+            backup_controllers.add(id.clone(), |woken| BackingUp {
+                controller: BackupController::new(self.world.clone(), id.clone()).woken_by(woken),
                 pace: pace(),
             });
         }
@@ -202,9 +202,9 @@ struct Reconciling {
 }
 
 impl Work for Reconciling {
-    async fn turn(&mut self) -> Again {
-        match self.reconciler.turn().await {
-            Ok(turn) => self.pace.after(&turn),
+    async fn reconcile(&mut self) -> Again {
+        match self.reconciler.reconcile().await {
+            Ok(outcome) => self.pace.after(&outcome),
             Err(error) => self.pace.after_error(&error, || {
                 tracing::error!(instance = %self.reconciler.id(), %error, "a reconciliation failed; it is done again");
             }),
@@ -219,30 +219,30 @@ impl Work for Reconciling {
 /// The longest pause before what takes a moment only: in a restore, what it adds is time that clients wait.
 const LONGEST_BRIEF_PAUSE: Duration = Duration::from_millis(100);
 
-/// The longest that a keeper rests. What it waits for comes with a change of its records, which wakes it.
-const LONGEST_REST: Duration = Duration::from_secs(600);
+/// The longest that a backup controller sleeps. What it waits for comes with a change of its records, which wakes it.
+const LONGEST_INTERVAL: Duration = Duration::from_secs(600);
 
-/// A keeper in the queue.
-struct Keeping {
-    keeper: Keeper,
+/// A backup controller in the queue.
+struct BackingUp {
+    controller: BackupController,
     pace: Pace,
 }
 
-impl Work for Keeping {
-    async fn turn(&mut self) -> Again {
-        match self.keeper.turn().await {
+impl Work for BackingUp {
+    async fn reconcile(&mut self) -> Again {
+        match self.controller.reconcile().await {
             Ok(BackupOutcome::Gone) => Again::Never,
-            Ok(BackupOutcome::Acted) => self.pace.after(&Turn::Acted),
-            Ok(BackupOutcome::Failed) => self.pace.after(&Turn::Failed),
+            Ok(BackupOutcome::Acted) => self.pace.after(&Reconciled::Acted),
+            Ok(BackupOutcome::Failed) => self.pace.after(&Reconciled::Failed),
             Ok(BackupOutcome::Waiting(until)) => {
                 self.pace.reset();
-                let rest = until.map(|until| until.duration_since(self.keeper.now()));
+                let rest = until.map(|until| until.duration_since(self.controller.now()));
                 let rest =
-                    rest.map_or(LONGEST_REST, |rest| Duration::try_from(rest).unwrap_or_default().min(LONGEST_REST));
+                    rest.map_or(LONGEST_INTERVAL, |rest| Duration::try_from(rest).unwrap_or_default().min(LONGEST_INTERVAL));
                 Again::Steady(rest)
             }
             Err(error) => self.pace.after_error(&error, || {
-                tracing::warn!(instance = %self.keeper.id(), %error, "backups could not be seen to; they are looked at again");
+                tracing::warn!(instance = %self.controller.id(), %error, "backups could not be seen to; they are looked at again");
             }),
         }
     }
@@ -272,30 +272,30 @@ impl Pace {
     /// The same after an error, which `log` writes down unless that is done elsewhere or it is none.
     fn after_error(&mut self, error: &Error, log: impl FnOnce()) -> Again {
         match error {
-            error if error.is_race() => return self.after(&Turn::Acted),
+            error if error.is_race() => return self.after(&Reconciled::Acted),
             // The store itself says why, once, and when it is over.
             Error::Store(error) if error.is_refusal_of_changes() => {}
             _ => log(),
         }
-        self.after(&Turn::Failed)
+        self.after(&Reconciled::Failed)
     }
 
-    fn after(&mut self, turn: &Turn) -> Again {
-        match turn {
-            Turn::Gone => Again::Never,
-            Turn::Acted => {
+    fn after(&mut self, outcome: &Reconciled) -> Again {
+        match outcome {
+            Reconciled::Gone => Again::Never,
+            Reconciled::Acted => {
                 self.reset();
                 Again::After(Duration::ZERO)
             }
-            Turn::Converged => {
+            Reconciled::Converged => {
                 self.reset();
                 Again::Steady(self.steady())
             }
-            Turn::WaitingBriefly => {
+            Reconciled::WaitingBriefly => {
                 self.pause = (self.pause * 2).min(LONGEST_BRIEF_PAUSE);
                 Again::After(self.pause)
             }
-            Turn::Waiting | Turn::Failed => {
+            Reconciled::Waiting | Reconciled::Failed => {
                 let pause = self.pause;
                 self.pause = (pause * 2).min(self.options.steady);
                 Again::After(pause)

@@ -1,11 +1,11 @@
-//! What can go wrong in a turn.
+//! What can go wrong in a reconciliation.
 
 use cetcd_core::Status;
 
 /// The controller's result.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
-/// Why a turn could not do what it planned. Every kind is tried again: a turn that follows reads all anew.
+/// Why a reconciliation could not do what it planned. Every kind is tried again: a reconciliation that follows reads all anew.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
@@ -106,7 +106,7 @@ impl Error {
         matches!(self, Self::Etcd(cetcd_etcd::Error::NotServing { .. }))
     }
 
-    /// Whether it is no fault at all, only a race that the next turn settles.
+    /// Whether it is no fault at all, only a race that the next reconciliation settles.
     pub fn is_race(&self) -> bool {
         matches!(self, Self::Conflict { .. })
     }

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! A reconciler takes no input but the instance's ID, has one path, and may be stopped after any step: the
-//! next turn reads everything anew. Time and randomness come from [`World`], so that the simulation drives
+//! next reconciliation reads everything anew. Time and randomness come from [`World`], so that the simulation drives
 //! the very same code.
 
 mod absences;
@@ -24,11 +24,11 @@ mod place;
 pub mod prometheus;
 mod queue;
 mod reading;
+mod reconcile;
 mod record;
 mod refresh;
 mod served;
 mod shown;
-mod turn;
 mod unrecorded;
 mod world;
 
@@ -37,6 +37,6 @@ pub use driver::{Controller, Options};
 pub use error::{Error, Result};
 pub use metrics::{Metrics, TaskMetrics};
 pub use opened::OpenedCertificates;
+pub use reconcile::{Reconciled, Reconciler};
 pub use refresh::Refreshes;
-pub use turn::{Reconciler, Turn};
 pub use world::World;

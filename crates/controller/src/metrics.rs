@@ -12,6 +12,9 @@ use prometheus_client::{
     registry::Registry,
 };
 
+/// The help of a metric that was renamed, under the name that it had.
+pub(crate) const FORMER_NAME: &str = "A former name, which the next release drops: see docs/metrics.md";
+
 /// The controller's metrics. Labels are names of actions and phases, a small, fixed set; and one series an instance
 /// tells when the first of its certificates ends.
 #[derive(Clone)]
@@ -19,8 +22,8 @@ pub struct Metrics {
     actions: Family<ActionLabels, Counter>,
     durations: Family<NameLabel, Histogram>,
     instances: Family<PhaseLabel, Gauge>,
-    turns: Counter,
-    looks: Histogram,
+    reconciliations: Counter,
+    observations: Histogram,
     certificates: Family<InstanceLabel, Gauge>,
     phases: Arc<Mutex<BTreeMap<InstanceId, Phase>>>,
 }
@@ -55,8 +58,8 @@ impl Default for Metrics {
             actions: Family::default(),
             durations: Family::new_with_constructor(|| Histogram::new(BOUNDS)),
             instances: Family::default(),
-            turns: Counter::default(),
-            looks: Histogram::new(BOUNDS),
+            reconciliations: Counter::default(),
+            observations: Histogram::new(BOUNDS),
             certificates: Family::default(),
             phases: Arc::default(),
         }
@@ -72,9 +75,11 @@ impl Metrics {
         registry.register("instances", "Instances, by status", self.instances.clone());
         let help = "When the first of an instance's certificates ends, Unix time";
         registry.register("certificate_end_timestamp_seconds", help, self.certificates.clone());
-        registry.register("turns", "Reconciliation turns taken", self.turns.clone());
-        let help = "How long it took to look at an instance, to plan and to record, before anything was done";
-        registry.register("look_duration_seconds", help, self.looks.clone());
+        registry.register("reconciliations", "Reconciliations done", self.reconciliations.clone());
+        let help = "How long it took to observe an instance, to plan and to record, before anything was done";
+        registry.register("observation_duration_seconds", help, self.observations.clone());
+        registry.register("turns", FORMER_NAME, self.reconciliations.clone());
+        registry.register("look_duration_seconds", FORMER_NAME, self.observations.clone());
     }
 
     pub(crate) fn acted(&self, action: &'static str, good: bool, seconds: f64) {
@@ -84,8 +89,8 @@ impl Metrics {
     }
 
     pub(crate) fn saw(&self, id: &InstanceId, phase: Phase, issued: &Issued, seconds: f64) {
-        self.turns.inc();
-        self.looks.observe(seconds);
+        self.reconciliations.inc();
+        self.observations.observe(seconds);
         if let Some(leaf) = issued.soonest() {
             let label = InstanceLabel { instance: id.to_string() };
             self.certificates.get_or_create(&label).set(leaf.validity.until.as_second());

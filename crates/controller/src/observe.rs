@@ -1,20 +1,20 @@
-//! One look at an instance: its processes, its members' answers, its records.
+//! One observation of an instance: its processes, its members' answers, its records.
 
 mod hashes;
+mod member;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
 
 use cetcd_core::{
     Instance, Status,
-    certificates::{Issued, OnDisk},
+    certificates::Issued,
     clock::is_over,
     internet::has_certificates,
     membership::Identity,
-    observed::{Health, Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState},
+    observed::{Observed, ObservedEndpoint, ObservedMember, Peer, SurvivorState},
     plan::serves,
-    presence::{Doubt, Presence},
+    presence::Doubt,
     prometheus::wanted_by,
-    starts::End,
 };
 use cetcd_etcd::{
     admin::Target,
@@ -34,15 +34,17 @@ use crate::{
 /// How long what was seen of auth counts: the question costs a read of a quorum, and a line in the member's log.
 const AUTH_COUNTS: SignedDuration = SignedDuration::from_secs(30);
 
-/// What a reconciler keeps from one look to the next, so that less has to be asked. Nothing of it is needed.
+/// What a reconciler keeps from one observation to the next, so that less has to be asked. Nothing of it is needed.
 #[derive(Default)]
 pub(crate) struct Memory {
     /// The certificates, and thereby the way in.
     pub certificates: Option<Arc<Certificates>>,
-    /// The revision of root's passwords that the admin was told of.
+    /// The revision of root's passwords that the admin was given.
     known_passwords: Option<u64>,
     /// A member did not let the control plane in at the last observation.
-    pub was_refused: bool,
+    was_refused: bool,
+    /// The ordinal of the leader at the last observation.
+    leader: Option<u32>,
     /// What was last seen of auth.
     auth: Option<SeenAuth>,
     /// Whose data members have, by their disks.
@@ -54,7 +56,7 @@ pub(crate) struct Memory {
 struct SeenAuth {
     on: bool,
     at: Timestamp,
-    /// The generation that was wanted then: a new one is told nothing but the truth.
+    /// The generation that was wanted then: for a new one it is observed again.
     generation: u64,
     cluster_id: Option<u64>,
 }
@@ -66,7 +68,7 @@ impl Memory {
     }
 }
 
-/// Looks at the instance.
+/// Observes the instance.
 pub(crate) async fn observe(
     world: &World,
     reading: &Reading,
@@ -80,19 +82,23 @@ pub(crate) async fn observe(
     };
     memory.certificates.clone_from(&certificates);
     pass_passwords(world, instance, memory).await?;
-    let (seen, unobserved) = look_at_runtime(world, instance, memory).await;
+    let (seen, unobserved) = observe_runtime(world, instance, memory).await;
     let endpoint = world.endpoints.observe(&instance.id).await?;
     let mut views: BTreeMap<u32, MemberView> = seen.members.into_iter().map(|m| (m.ordinal, m)).collect();
     let ordinals: std::collections::BTreeSet<u32> =
         views.keys().copied().chain(status.members.iter().map(|m| m.ordinal)).collect();
     let unseen = unobserved.as_ref().or(seen.unlisted.as_ref());
+    let former_leader = memory.leader.take().and_then(|ordinal| views.get(&ordinal));
+    let is_electing = former_leader.is_some_and(|leader| !leader.process.may_run());
     let members = join_all(ordinals.into_iter().map(|ordinal| {
         let view = views.remove(&ordinal).ok_or(unseen);
         let certificates = certificates.clone();
-        async move { look_at_member(world, instance, status, ordinal, view, certificates).await }
+        async move { member::observe(world, instance, status, ordinal, view, certificates, is_electing).await }
     }))
     .await;
     let (members, not_let_in): (Vec<_>, Vec<_>) = members.into_iter().unzip();
+    let leads = |member: &&ObservedMember| member.serving().is_some_and(|serving| serving.leader);
+    memory.leader = members.iter().find(leads).map(|member| member.ordinal);
     let endpoint = endpoint.map_or_else(ObservedEndpoint::default, |view| ObservedEndpoint {
         serving: view.serving && Some(view.listen) == status.endpoint,
         trouble: view.trouble,
@@ -107,19 +113,20 @@ pub(crate) async fn observe(
         .as_ref()
         .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
     let through = through(instance, status, &members, certificates.as_deref());
-    let Cluster { membership, alarms, revision, refused } = look_at_cluster(world, instance, &through).await;
+    let Cluster { membership, alarms, revision, refused } = observe_cluster(world, instance, &through).await;
     let refused = refused.or_else(|| not_let_in.into_iter().flatten().next());
-    let auth = look_at_auth(world, instance, status, &through, memory).await;
+    memory.was_refused = refused.is_some();
+    let auth = observe_auth(world, instance, status, &through, memory).await;
     let corrupt = alarms.iter().any(|alarm| alarm.kind == AlarmKind::Corrupt);
     let hashes = if corrupt {
-        hashes::look(world, instance, status, &members, certificates.as_deref()).await
+        hashes::observe(world, instance, status, &members, certificates.as_deref()).await
     } else {
         Vec::new()
     };
-    let survivor_states = look_at_survivors(world, instance, status, &members, certificates.as_deref()).await;
+    let survivor_states = observe_survivors(world, instance, status, &members, certificates.as_deref()).await;
     let identities =
-        look_at_disks(world, instance, status, &members, membership.as_deref(), &mut memory.identities).await;
-    let backed_up = look_for_backups(world, instance, status, &members, &endpoint).await;
+        observe_disks(world, instance, status, &members, membership.as_deref(), &mut memory.identities).await;
+    let backed_up = find_backups(world, instance, status, &members, &endpoint).await;
     // Once all of the creation was done, an instance without one has none because its owner deleted it.
     let has_policy = async || {
         let policies = world.store.range(&records::policies_prefix(&instance.id)).await?;
@@ -150,7 +157,7 @@ pub(crate) async fn observe(
 }
 
 /// What the runtime has of the members, or why that is not known.
-async fn look_at_runtime(world: &World, instance: &Instance, memory: &mut Memory) -> (MembersView, Option<Doubt>) {
+async fn observe_runtime(world: &World, instance: &Instance, memory: &mut Memory) -> (MembersView, Option<Doubt>) {
     match world.members.observe(&instance.id).await {
         Ok(seen) => {
             memory.unobserved_since = None;
@@ -164,8 +171,8 @@ async fn look_at_runtime(world: &World, instance: &Instance, memory: &mut Memory
     }
 }
 
-/// Tells the admin root's passwords, where there are any that it was not told yet: before anything is asked that may
-/// take them. They are told even where the certificate is enough, which the members decide.
+/// Gives the admin root's passwords, where there are any that it lacks: before anything is asked that may
+/// take them. They are given even where the certificate is enough, which the members decide.
 async fn pass_passwords(world: &World, instance: &Instance, memory: &mut Memory) -> Result<()> {
     // The desired state may name no password though root has one that is stored: its task was cancelled.
     if instance.spec.auth.password_generation == 0 && !memory.was_refused {
@@ -179,82 +186,6 @@ async fn pass_passwords(world: &World, instance: &Instance, memory: &mut Memory)
         memory.known_passwords = Some(entry.mod_revision);
     }
     Ok(())
-}
-
-/// What was seen of the member, and what it said where it does not let the control plane in. Where the runtime shows
-/// nothing of it, `view` says whether something may be there all the same.
-async fn look_at_member(
-    world: &World,
-    instance: &Instance,
-    status: &Status,
-    ordinal: u32,
-    view: std::result::Result<MemberView, Option<&Doubt>>,
-    certificates: Option<Arc<Certificates>>,
-) -> (ObservedMember, Option<String>) {
-    let mut refused = None;
-    let (view, unseen) = match view {
-        Ok(view) => (Some(view), None),
-        Err(unseen) => (None, unseen),
-    };
-    let process = match (&view, unseen) {
-        (Some(view), _) => view.process,
-        (None, Some(Doubt::Unobserved { .. })) => Process::Unknown,
-        (None, _) => Process::Absent,
-    };
-    let health = match status.member(ordinal) {
-        // A member of an instance that goes away is not asked: its answer would change nothing.
-        Some(record) if process.may_run() && !instance.spec.deleting => {
-            match target(instance, record.client, certificates.as_deref()) {
-                Some(target) => match world.admin.probe(&target).await {
-                    Ok(serving) => Health::Serving(serving),
-                    Err(error) => {
-                        refused = is_not_root(&error).then(|| error.to_string());
-                        Health::NotServing(error.evidence())
-                    }
-                },
-                None => Health::NotServing("its certificates are not in the store".to_owned()),
-            }
-        }
-        _ => Health::NotAsked,
-    };
-    let shows = view.as_ref().and_then(|view| {
-        let wanted = certificates.as_ref()?.prints.get(&ordinal)?;
-        let compared = view.shows.as_ref().map_or(OnDisk::OtherKeys, |shows| shows.compare(wanted));
-        let serves_nobody = view.shown.is_some_and(|shown| !shown.holds(world.clock.now()));
-        Some(if serves_nobody && compared != OnDisk::Same { OnDisk::Ended } else { compared })
-    });
-    let words = view.as_ref().and_then(|view| view.last_words.as_deref());
-    // What it said of its files with another version or other settings proves nothing.
-    let last_end = status
-        .member(ordinal)
-        .zip(view.as_ref())
-        .and_then(|(record, view)| End::of(process, &record.run, view.started_with.as_deref()));
-    let keeps_ending = last_end.is_some_and(|end| end.times >= 2);
-    let seen = ObservedMember {
-        ordinal,
-        process,
-        footprint: view.is_some() || unseen.is_some(),
-        data: match (&view, unseen) {
-            (Some(view), _) => view.data.clone(),
-            (None, Some(doubt)) => Presence::Unknown(doubt.clone()),
-            (None, None) => Presence::Absent,
-        },
-        restored: view.as_ref().and_then(|view| view.restored.clone()),
-        outdated: view.as_ref().is_some_and(|view| view.outdated),
-        started_with: view.as_ref().and_then(|view| view.started_with.clone()),
-        doubt: view.as_ref().and_then(|view| view.doubt.clone()),
-        shows: shows.unwrap_or_default(),
-        health,
-        disk_bytes: view.as_ref().map_or(0, |view| view.disk_bytes),
-        trusts_nobody: view
-            .as_ref()
-            .and_then(|view| view.trusted)
-            .is_some_and(|trusted| !trusted.holds(world.clock.now())),
-        last_error: words.and_then(cetcd_etcd::words::fatal),
-        bad_data: words.filter(|_| keeps_ending).and_then(cetcd_etcd::words::of_bad_data),
-        unlimited: view.and_then(|view| view.unlimited),
-    };
-    (seen, refused)
 }
 
 fn is_not_root(error: &cetcd_etcd::Error) -> bool {
@@ -287,7 +218,7 @@ struct Cluster {
     refused: Option<String>,
 }
 
-async fn look_at_cluster(world: &World, instance: &Instance, through: &[Target]) -> Cluster {
+async fn observe_cluster(world: &World, instance: &Instance, through: &[Target]) -> Cluster {
     if through.is_empty() {
         return Cluster::default();
     }
@@ -309,8 +240,8 @@ async fn look_at_cluster(world: &World, instance: &Instance, through: &[Target])
     Cluster { membership, alarms, revision, refused }
 }
 
-/// Whether auth is on, where the owner ever wanted anything of it: asked anew after a while, and for each new wish.
-async fn look_at_auth(
+/// Whether auth is on, where the owner ever wanted anything of it: asked anew after a while, and for each new desired state.
+async fn observe_auth(
     world: &World,
     instance: &Instance,
     status: &Status,
@@ -321,7 +252,7 @@ async fn look_at_auth(
         return None;
     }
     let (now, generation) = (world.clock.now(), instance.generation);
-    // Where nothing but a password stands between the cluster and the public, each look counts.
+    // Where nothing but a password stands between the cluster and the public, each observation counts.
     let exposed = instance.spec.internet.is_some() && !has_certificates(instance.spec.security);
     let lately = |seen: &&SeenAuth| !exposed && !is_over(seen.at, AUTH_COUNTS, now);
     // A restore makes another cluster, in which it may be off.
@@ -344,7 +275,7 @@ async fn look_at_auth(
 /// Whose data those members have that do not say it themselves and that were never seen to serve, or whose recorded ID the
 /// cluster does not list. Such a member was removed, and its data goes; but a record from an older copy of the store may name
 /// the member that this one replaced.
-async fn look_at_disks(
+async fn observe_disks(
     world: &World,
     instance: &Instance,
     status: &Status,
@@ -377,7 +308,7 @@ async fn look_at_disks(
 
 /// Whether a backup of the instance is stored. The storage is asked only while it is unknown whether the cluster ever formed:
 /// a route of the endpoint, or a member that serves, shows that it did.
-async fn look_for_backups(
+async fn find_backups(
     world: &World,
     instance: &Instance,
     status: &Status,
@@ -398,7 +329,7 @@ async fn look_for_backups(
 }
 
 /// What members say of themselves, or their disks say of them, while no member serves. At all other times none is asked.
-async fn look_at_survivors(
+async fn observe_survivors(
     world: &World,
     instance: &Instance,
     status: &Status,

@@ -15,7 +15,7 @@ use cetcd_store::{
 use crate::{Error, Result, World};
 
 /// Reserves an address for the endpoint and for each member that has none, and draws the cluster token, in
-/// one transaction: another instance that takes the same address makes it fail, and the next turn tries again.
+/// one transaction: another instance that takes the same address makes it fail, and the next reconciliation tries again.
 pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, revision: u64) -> Result<()> {
     let mut taken = taken_addresses(world).await?;
     let mut reserved = Vec::new();
@@ -49,7 +49,7 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
     if outcome.succeeded { Ok(()) } else { Err(Error::Conflict { what: "an address or the status".to_owned() }) }
 }
 
-/// Reserves a public address, which another instance may take first: then the next turn tries again.
+/// Reserves a public address, which another instance may take first: then the next reconciliation tries again.
 pub(crate) async fn reserve_public(world: &World, instance: &Instance, status: &Status, revision: u64) -> Result<()> {
     let found = world.endpoints.place_public(&taken_addresses(world).await?).await?;
     let key = records::address_key(&found.listen);

@@ -1,10 +1,10 @@
-//! Prometheus instances: one keeper for each, woken by changes of what is wanted, by the end of a process, and by time.
+//! Prometheus instances: one controller for each, woken by changes of what is wanted, by the end of a process, and by time.
 //!
 //! They are no part of any cluster's plan: a Prometheus that is dead must not keep a cluster from being healed. A
-//! cluster only looks at what a keeper recorded, and waits where its owner asked to be watched.
+//! cluster only looks at what a controller recorded, and waits where its owner asked to be watched.
 
+mod controller;
 mod jobs;
-mod keeper;
 mod proxy;
 #[cfg(test)]
 mod tests;
@@ -21,20 +21,20 @@ use cetcd_runtime::Endpoints;
 use cetcd_store::{Store, seal::Sealer, view::View};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-pub use keeper::{PrometheusKeeper, PrometheusOutcome};
+pub use controller::{PrometheusController, PrometheusOutcome};
 
 use crate::{Issue, Result};
 
-/// Between two looks at one that is as wanted.
+/// Between two observations of one that is as wanted.
 const STEADY: Duration = Duration::from_secs(5);
 
-/// Between two looks while something is waited for.
+/// Between two observations while something is waited for.
 const WAITING: Duration = Duration::from_millis(500);
 
 /// How long changes are gathered before they are looked at: one of an instance is followed by others.
 const GATHERING: Duration = Duration::from_millis(200);
 
-/// All that a keeper of a Prometheus acts through.
+/// All that a controller of a Prometheus acts through.
 #[derive(Clone)]
 pub struct PrometheusWorld {
     /// Where desired state is read and everything is recorded.
@@ -61,14 +61,14 @@ impl PrometheusWorld {
         let tracker = TaskTracker::new();
         let mut loops: BTreeMap<PrometheusId, tokio::task::JoinHandle<()>> = BTreeMap::new();
         let mut revisions = self.view.subscribe();
-        tracker.spawn(keep(Keeper::Proxy, self.clone(), cancel.clone()));
+        tracker.spawn(keep(BackupController::Proxy, self.clone(), cancel.clone()));
         loop {
             revisions.borrow_and_update();
             loops.retain(|_, running| !running.is_finished());
             for id in self.known() {
                 loops.entry(id.clone()).or_insert_with(|| {
-                    let keeper = Keeper::Prometheus(PrometheusKeeper::new(self.clone(), id));
-                    tracker.spawn(keep(keeper, self.clone(), cancel.clone()))
+                    let controller = BackupController::Prometheus(PrometheusController::new(self.clone(), id));
+                    tracker.spawn(keep(controller, self.clone(), cancel.clone()))
                 });
             }
             tokio::select! {
@@ -86,46 +86,46 @@ impl PrometheusWorld {
     }
 }
 
-/// What is looked at again and again.
-enum Keeper {
-    Prometheus(PrometheusKeeper),
+/// What is observed again and again.
+enum BackupController {
+    Prometheus(PrometheusController),
     Proxy,
 }
 
-impl Keeper {
-    async fn turn(&mut self, world: &PrometheusWorld) -> Result<PrometheusOutcome> {
+impl BackupController {
+    async fn reconcile(&mut self, world: &PrometheusWorld) -> Result<PrometheusOutcome> {
         match self {
-            Self::Prometheus(keeper) => keeper.turn().await,
-            Self::Proxy => proxy::turn(world).await,
+            Self::Prometheus(controller) => controller.reconcile().await,
+            Self::Proxy => proxy::reconcile(world).await,
         }
     }
 
     /// What it keeps.
     fn name(&self) -> &str {
         match self {
-            Self::Prometheus(keeper) => keeper.id().as_str(),
+            Self::Prometheus(controller) => controller.id().as_str(),
             Self::Proxy => "the metrics proxy",
         }
     }
 }
 
-async fn keep(mut keeper: Keeper, world: PrometheusWorld, cancel: CancellationToken) {
+async fn keep(mut controller: BackupController, world: PrometheusWorld, cancel: CancellationToken) {
     let (mut revisions, mut ended) = (world.view.subscribe(), world.watchers.changes());
     loop {
         revisions.borrow_and_update();
         ended.borrow_and_update();
-        let turn = tokio::select! {
+        let outcome = tokio::select! {
             () = cancel.cancelled() => return,
-            turn = keeper.turn(&world) => turn,
+            outcome = controller.reconcile(&world) => outcome,
         };
-        let pause = match turn {
+        let pause = match outcome {
             Ok(PrometheusOutcome::Gone) => return,
             Ok(PrometheusOutcome::Acted) => Duration::ZERO,
             Ok(PrometheusOutcome::Waiting) => WAITING,
             Ok(PrometheusOutcome::Settled) => STEADY,
             Err(error) if error.is_race() => Duration::ZERO,
             Err(error) => {
-                tracing::warn!(of = keeper.name(), %error, "it could not be seen to; it is looked at again");
+                tracing::warn!(of = controller.name(), %error, "it could not be seen to; it is looked at again");
                 WAITING
             }
         };

@@ -29,7 +29,7 @@ const MOST_STEADY: usize = 16;
 /// What is done for one instance.
 pub(crate) trait Work: Sized + Send + 'static {
     /// Does it once. Answers when to do it again, unless it is woken before.
-    fn turn(&mut self) -> impl Future<Output = Again> + Send;
+    fn reconcile(&mut self) -> impl Future<Output = Again> + Send;
 
     /// It is woken: what it waited for may have come.
     fn woken(&mut self);
@@ -161,7 +161,7 @@ impl<W: Work> Queue<W> {
             (job.place, job.is_steady, job.seen) = (None, is_steady, *job.woken.borrow());
             self.steady += usize::from(is_steady);
             let task = self.running.spawn(async move {
-                let again = work.turn().await;
+                let again = work.reconcile().await;
                 (work, again)
             });
             self.tasks.insert(task.id(), id);
@@ -250,7 +250,7 @@ mod tests {
     }
 
     impl Work for Counted {
-        async fn turn(&mut self) -> Again {
+        async fn reconcile(&mut self) -> Again {
             self.begun.fetch_add(1, Ordering::Relaxed);
             self.leave.acquire().await.unwrap().forget();
             self.again

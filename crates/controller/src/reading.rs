@@ -61,7 +61,7 @@ impl Reading {
         open_tasks(self.store.as_ref(), &self.id).await
     }
 
-    /// Whether the certificates are still those of `revision`; false where that cannot be told without reading them.
+    /// Whether the certificates are still those of `revision`; false where that is unknown without reading them.
     pub async fn are_certificates_of(&self, revision: u64) -> bool {
         self.view().await.is_some_and(|view| view.certificates_revision(&self.id) == Some(revision))
     }

@@ -53,7 +53,7 @@ pub(crate) async fn record(
     if !instance.value.spec.deleting {
         emitted.extend_from_slice(findings.events);
         emitted.extend(event::of_change(&status.value, &next, observed, now));
-        emitted.extend(event::tell_conditions(&mut next, now));
+        emitted.extend(event::report_conditions(&mut next, now));
     }
     let mut txn = Txn::new()
         .when(Compare::mod_revision(records::instance_key(id), instance.revision))
@@ -122,8 +122,8 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     for record in &mut next.members {
         record.identity = membership::learned(status, observed, record);
         let member = observed.member(record.ordinal);
-        let silent = member.is_some_and(|member| is_unresponsive(status, observed, member));
-        record.unresponsive_since = record.unresponsive_since.or(Some(now)).filter(|_| silent);
+        let unresponsive = member.is_some_and(|member| is_unresponsive(status, observed, member));
+        record.unresponsive_since = record.unresponsive_since.or(Some(now)).filter(|_| unresponsive);
         let Some(member) = member else { continue };
         record.phase = progress::member_phase(member);
         if let Some(serving) = member.serving() {

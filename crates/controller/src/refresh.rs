@@ -99,7 +99,7 @@ impl Refresh {
         })
     }
 
-    /// Does something with the leave of this instance, told whether the others leave room for one more.
+    /// Does something with the leave of this instance, given whether the others leave room for one more.
     fn with<T>(&self, change: impl FnOnce(&mut Leave, bool) -> T) -> T {
         let mut leaves = self.all.leaves.lock().unwrap_or_else(PoisonError::into_inner);
         let mut leave = leaves.take(&self.id).unwrap_or(Leave::None);

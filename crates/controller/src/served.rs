@@ -2,7 +2,7 @@
 //!
 //! A member that answered a linearizable read holds all that was acknowledged before it was asked, and knows it to be
 //! committed for as long as its process goes on: what it knows is written down only with the next entry, or when it is
-//! ended gently. So one whose process ended vouches for nothing. That is remembered from look to look, and written once it no longer serves: writing it with each look would cost a write every two
+//! ended gently. So one whose process ended vouches for nothing. That is remembered from observation to observation, and written once it no longer serves: writing it with each observation would cost a write every two
 //! seconds. With the control plane what was not written yet is lost; what was stays true.
 
 use std::collections::BTreeMap;
@@ -18,7 +18,7 @@ use jiff::Timestamp;
 pub(crate) struct Served(BTreeMap<u32, Timestamp>);
 
 impl Served {
-    /// Takes in a look that began at `began`.
+    /// Takes in an observation that began at `began`.
     pub fn saw(&mut self, observed: &Observed, began: Timestamp) {
         for member in &observed.members {
             // Without data another comes under this number, which holds nothing yet.
@@ -98,13 +98,13 @@ pub mod tests {
         MemberRecord { phase: MemberPhase::Running, served_at, ..placed }
     }
 
-    /// What is on record after a look at each of `looks`, a second apart.
-    fn recorded(looks: &[ObservedMember]) -> Vec<Option<i64>> {
+    /// What is on record after an observation of each of `observations`, a second apart.
+    fn recorded(observations: &[ObservedMember]) -> Vec<Option<i64>> {
         let (mut served, mut on_record) = (Served::default(), record(None));
         let mut found = Vec::new();
-        for (second, look) in (1..).zip(looks) {
-            served.saw(&Observed { members: vec![look.clone()], ..Observed::default() }, at(second));
-            served.note_in(&mut on_record, look);
+        for (second, observation) in (1..).zip(observations) {
+            served.saw(&Observed { members: vec![observation.clone()], ..Observed::default() }, at(second));
+            served.note_in(&mut on_record, observation);
             found.push(on_record.served_at.map(Timestamp::as_second));
         }
         found
@@ -112,20 +112,20 @@ pub mod tests {
 
     #[test]
     fn the_last_time_is_written_once_a_member_serves_no_longer() {
-        let looks = [member(true, true), member(true, true), member(true, true), member(true, false)];
-        assert_eq!(recorded(&looks), [Some(1), Some(1), Some(1), Some(3)]);
+        let observations = [member(true, true), member(true, true), member(true, true), member(true, false)];
+        assert_eq!(recorded(&observations), [Some(1), Some(1), Some(1), Some(3)]);
     }
 
     #[test]
     fn one_whose_process_ended_vouches_for_nothing_though_it_comes_back() {
         let ended = ObservedMember { process: Process::Exited { at: at(9), quick_exits: 0 }, ..member(true, false) };
-        let looks = [member(true, true), member(true, true), ended, member(true, false)];
-        assert_eq!(recorded(&looks), [Some(1), Some(1), None, None]);
+        let observations = [member(true, true), member(true, true), ended, member(true, false)];
+        assert_eq!(recorded(&observations), [Some(1), Some(1), None, None]);
     }
 
     #[test]
     fn one_that_lost_its_data_vouches_for_nothing() {
-        let looks = [member(true, true), member(false, false), member(true, false)];
-        assert_eq!(recorded(&looks), [Some(1), None, None]);
+        let observations = [member(true, true), member(false, false), member(true, false)];
+        assert_eq!(recorded(&observations), [Some(1), None, None]);
     }
 }

@@ -24,7 +24,7 @@ pub(crate) struct UnrecordedEvents {
 }
 
 impl UnrecordedEvents {
-    /// Takes in a look.
+    /// Takes in an observation.
     pub fn saw(&mut self, observed: &Observed, now: Timestamp) {
         let leads = observed.members.iter().filter(|member| member.leads());
         let mut leads = leads.map(|member| member.ordinal);
@@ -89,28 +89,28 @@ mod tests {
         Observed { members: (0..3).map(member).collect(), ..Observed::default() }
     }
 
-    fn events_of(looks: &[&[u32]]) -> Vec<String> {
-        let mut telling = UnrecordedEvents::default();
-        for leaders in looks {
-            telling.saw(&led_by(leaders), Timestamp::UNIX_EPOCH);
+    fn events_of(observations: &[&[u32]]) -> Vec<String> {
+        let mut pending = UnrecordedEvents::default();
+        for leaders in observations {
+            pending.saw(&led_by(leaders), Timestamp::UNIX_EPOCH);
         }
-        telling.waiting().iter().map(|event| event.detail.clone()).collect()
+        pending.waiting().iter().map(|event| event.detail.clone()).collect()
     }
 
     #[test]
-    fn another_leader_is_told_once_whatever_was_between_them() {
+    fn another_leader_is_reported_once_whatever_was_between_them() {
         assert_eq!(events_of(&[&[0], &[0]]), [""; 0]);
         assert_eq!(events_of(&[&[0], &[], &[0, 2], &[2], &[2]]), ["0 → 2"]);
     }
 
     #[test]
-    fn what_is_told_waits_in_bounded_numbers_until_it_is_recorded() {
-        let mut telling = UnrecordedEvents::default();
-        for turn in 0..1000 {
-            telling.saw(&led_by(&[turn % 2]), Timestamp::UNIX_EPOCH);
+    fn what_is_reported_waits_in_bounded_numbers_until_it_is_recorded() {
+        let mut pending = UnrecordedEvents::default();
+        for round in 0..1000 {
+            pending.saw(&led_by(&[round % 2]), Timestamp::UNIX_EPOCH);
         }
-        assert_eq!(telling.waiting().len(), MOST);
-        telling.recorded();
-        assert!(telling.waiting().is_empty());
+        assert_eq!(pending.waiting().len(), MOST);
+        pending.recorded();
+        assert!(pending.waiting().is_empty());
     }
 }

@@ -79,7 +79,7 @@ pub enum Action {
         /// The only one that it is to have.
         url: String,
     },
-    /// Hand the lead to another member.
+    /// Transfer leadership to another member.
     MoveLeader {
         /// The leader.
         from: u32,
@@ -98,7 +98,7 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
-    /// Record that the upgrade under way is given up, and where etcd goes back, that all members are to run what they ran
+    /// Record that the upgrade under way is abandoned, and where etcd goes back, that all members are to run what they ran
     /// before; end the process of the member that failed. Its restart and the way back of the others follow.
     AbandonUpgrade {
         /// The member that does not serve with the new version.

@@ -3,7 +3,7 @@
 //!
 //! ```text
 //!   policies ─┐
-//!   snapshots ┼► plan::next ─► Delete · Take · Begin · Collect · Drill · Wait
+//!   snapshots ┼► plan::next ─► Delete · Take · Begin · Collect · Restore test · Wait
 //!   now ──────┘        └ retention::surplus, policy::Policy::last_slot
 //! ```
 
@@ -18,4 +18,4 @@ pub(crate) mod testing;
 
 pub use policy::{Policy, Tiers};
 pub use restore_test::{RestoreFindings, RestoreTest};
-pub use snapshot::{Contents, Drill, Origin, Snapshot, SnapshotState};
+pub use snapshot::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState};

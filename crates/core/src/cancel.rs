@@ -20,7 +20,7 @@ pub enum Refused {
 pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) -> Result<Spec, Refused> {
     let mut before = task.before.as_deref().cloned().ok_or(Refused::NoWayBack)?;
     if let Some(status) = status {
-        // What ran, where an upgrade before this one had been given up.
+        // What ran, where an upgrade before this one had been abandoned.
         before.version = status.version(&before).clone();
         let has_moved = status.members.iter().any(|member| member.run.version != before.version);
         if task.kind == TaskKind::UpgradeInstance && has_moved {
@@ -32,5 +32,5 @@ pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) ->
             return Err(Refused::AuthIsInForce);
         }
     }
-    Ok(current.spec.taken_back(before, task.kind))
+    Ok(current.spec.reverted(before, task.kind))
 }

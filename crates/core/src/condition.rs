@@ -123,7 +123,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_condition_that_only_a_newer_release_knows_keeps_nobody_from_reading_the_others() {
+    fn a_condition_that_only_a_newer_release_knows_keeps_no_one_from_reading_the_others() {
         let old = Condition::new(ConditionKind::Quorum, true, "", Timestamp::UNIX_EPOCH);
         let mut newer = serde_json::to_value(&old).expect("plain data");
         newer["kind"] = "Unheard".into();

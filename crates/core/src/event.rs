@@ -1,7 +1,7 @@
 //! Events: what was seen of an instance, what was done about it, and why, in the order in which it happened.
 //!
 //! They tell people; nothing is decided by them. What follows from a change of the status is found by comparing the
-//! two statuses, so that it is told in the transaction that records the change, and once.
+//! two statuses, so that it is emitted in the transaction that records the change, and once.
 
 mod action;
 mod change;
@@ -11,7 +11,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use action::of_action;
-pub use change::{of_change, tell_conditions};
+pub use change::{of_change, report_conditions};
 pub use steps::{AuthChange, AuthorityStep, RecoveryStep, RestoreStep};
 
 use crate::reason::Reason;

@@ -126,7 +126,7 @@ pub fn why_down(status: &Status, member: &ObservedMember, cluster_id: u64) -> Re
     let fact = match (&member.process, &member.health) {
         (Process::Absent, _) => Fact::NoProcess { ordinal },
         (Process::Exited { .. }, _) => return why_ended(status, member),
-        (_, Health::NotServing(why)) => return why_silent(status, member, why),
+        (_, Health::NotServing(why)) => return why_unresponsive(status, member, why),
         _ if serves(member, cluster_id) => Fact::LostItsData { ordinal },
         (_, Health::Serving(serving)) if serving.cluster_id != cluster_id => Fact::InOtherCluster {
             ordinal,
@@ -162,7 +162,7 @@ fn why_ended(status: &Status, member: &ObservedMember) -> Reason {
 }
 
 /// Why a member that runs does not serve, and how often it was restarted for that.
-fn why_silent(status: &Status, member: &ObservedMember, error: &str) -> Reason {
+fn why_unresponsive(status: &Status, member: &ObservedMember, error: &str) -> Reason {
     let ordinal = member.ordinal;
     let times = status.member(ordinal).map_or(0, |record| record.restarted_unresponsive);
     let minutes = plan::unresponsive_timeout(times).as_mins();
@@ -194,7 +194,7 @@ fn why_closed(observed: &Observed) -> Reason {
     }
 }
 
-/// Why no more clients can connect. How many there are is told in steps: with each figure the record would be written anew.
+/// Why no more clients can connect. How many there are is reported in steps: with each figure the record would be written anew.
 fn crowded(observed: &Observed) -> Option<Fact> {
     let (open, limit) = observed.endpoint.crowded?;
     Some(if open * 10 > limit * 9 { Fact::ConnectionsNearlyUsed { limit } } else { Fact::ConnectionsRefused { limit } })
@@ -229,7 +229,7 @@ fn certificates(inputs: &Inputs<'_>) -> Found {
 /// Parts of the backend quota at which a person should look, in percent.
 const QUOTA_STEPS: [u64; 3] = [65, 75, 85];
 
-/// How full backends are. It is told in steps: with each figure the record would be written anew.
+/// How full backends are. It is reported in steps: with each figure the record would be written anew.
 fn quota_left(status: &Status, observed: &Observed) -> Found {
     let full = status.members.iter().filter_map(|record| {
         Some(Fact::QuotaNearlyUsed { ordinal: record.ordinal, percent: quota_step(record, observed)? })

@@ -31,7 +31,7 @@ impl InstanceId {
 
     /// The name of member `ordinal`, which is its pod's name too: `{id}-etcd-{ordinal}`.
     pub fn member_name(&self, ordinal: u32) -> String {
-        format!("{}-etcd-{ordinal}", self.0)
+        [self.as_str(), "-etcd-", &ordinal.to_string()].concat()
     }
 
     /// The ordinal in `name`, where it is the name of a member of this instance.

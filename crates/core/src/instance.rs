@@ -181,7 +181,7 @@ impl RunConfig {
     }
 
     /// Whether `line` is of a process with this configuration, started with force or without.
-    pub fn is_told_by(&self, line: &str) -> bool {
+    pub fn is_described_by(&self, line: &str) -> bool {
         line == self.line() || line == self.forced_line()
     }
 }
@@ -386,10 +386,10 @@ impl Spec {
         (u64::from(self.disk_size_gb) * 1_000_000_000 / 2).min(LARGEST_QUOTA)
     }
 
-    /// What is wanted once a change of `kind` is taken back that began at `before`. What may be changed beside it stays, and
+    /// What is wanted once a change of `kind`, which began at `before`, is reverted. What may be changed beside it stays, and
     /// so does what only grows. A password is given beside any change but that of attributes.
     #[must_use]
-    pub fn taken_back(&self, before: Self, kind: TaskKind) -> Self {
+    pub fn reverted(&self, before: Self, kind: TaskKind) -> Self {
         Self {
             deleting: self.deleting,
             upgrades: self.upgrades,

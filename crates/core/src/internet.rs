@@ -16,7 +16,7 @@ pub struct PublicAddress {
     #[serde(default)]
     pub name: Option<String>,
     /// Whether the endpoint was ever seen to accept connections there. That is waited for once: an address that goes
-    /// away later is told, and holds up no other change.
+    /// away later is reported, and holds up no other change.
     #[serde(default)]
     pub opened: bool,
 }

@@ -8,7 +8,7 @@ use crate::instance::Charge;
 /// How `PREPAID` is written.
 pub const PREPAID: &str = "PREPAID";
 const RENEWS: &str = "NOTIFY_AND_AUTO_RENEW";
-const SILENT: &str = "DISABLE_NOTIFY_AND_MANUAL_RENEW";
+const UNANNOUNCED: &str = "DISABLE_NOTIFY_AND_MANUAL_RENEW";
 
 /// How long before its end a lease is to be renewed.
 const NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);
@@ -23,7 +23,7 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// The whole days that are left, where so few are that its owner is to be told: 0 on the last one, and after it.
+    /// The whole days that are left, where so few are that its owner is to be warned: 0 on the last one, and after it.
     pub fn days_left(&self, now: Timestamp) -> Option<i64> {
         let left = self.ends.duration_since(now);
         (self.is_announced && left <= NOTICE).then(|| left.as_hours().max(0) / 24)
@@ -37,7 +37,7 @@ impl Charge {
         let first = self.paid_until.or_else(|| after(created_at, period))?;
         let flag = self.renew_flag.as_deref();
         if flag != Some(RENEWS) {
-            return Some(Lease { ends: first, is_announced: flag != Some(SILENT) });
+            return Some(Lease { ends: first, is_announced: flag != Some(UNANNOUNCED) });
         }
         // From the first end on: a month that is short does not shorten those after it.
         let ends = (0..).map_while(|times: i64| after(first, times.checked_mul(period)?)).find(|end| *end > now);
@@ -88,8 +88,8 @@ mod tests {
         let now = at("2026-04-02T00:00:00Z");
         let renewing = prepaid("NOTIFY_AND_AUTO_RENEW").lease(at(MADE), now).unwrap();
         assert_eq!((renewing.ends, renewing.days_left(now)), (at("2026-04-28T12:00:00Z"), None));
-        let silent = prepaid("DISABLE_NOTIFY_AND_MANUAL_RENEW").lease(at(MADE), now).unwrap();
-        assert_eq!((silent.ends, silent.days_left(now)), (at("2026-02-28T12:00:00Z"), None));
+        let unannounced = prepaid("DISABLE_NOTIFY_AND_MANUAL_RENEW").lease(at(MADE), now).unwrap();
+        assert_eq!((unannounced.ends, unannounced.days_left(now)), (at("2026-02-28T12:00:00Z"), None));
     }
 
     #[test]

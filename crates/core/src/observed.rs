@@ -13,7 +13,7 @@ use crate::{
     quarantine::QuarantineFolder,
 };
 
-/// One look at an instance.
+/// One observation of an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 #[allow(clippy::struct_excessive_bools, reason = "each is an independent fact that was seen, not a state machine")]
 pub struct Observed {
@@ -33,7 +33,7 @@ pub struct Observed {
     pub out_of_space: Vec<u64>,
     /// The revision of the keys; asked for only while a member is out of space.
     pub revision: Option<i64>,
-    /// Whether etcd's authentication is on; absent where it was not asked or not told. It is asked only where the
+    /// Whether etcd's authentication is on; absent where it was not asked or did not answer. It is asked only where the
     /// instance's owner ever wanted anything of it.
     pub auth: Option<bool>,
     /// What the cluster said when it did not take the control plane for root; absent where it does.
@@ -155,7 +155,7 @@ pub struct Peer {
     pub started: bool,
 }
 
-/// One look at a member.
+/// One observation of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedMember {
     /// Its number within the instance.
@@ -175,7 +175,7 @@ pub struct ObservedMember {
     /// Why something else of what is kept beside its data is not known; then what follows from it is not either.
     pub doubt: Option<Doubt>,
     /// How what it shows compares with what the store has for it.
-    pub shows: OnDisk,
+    pub presents: OnDisk,
     /// What it answers.
     pub health: Health,
     /// Bytes that its data takes on disk, as last measured.
@@ -183,7 +183,7 @@ pub struct ObservedMember {
     /// Why its CPU and memory limits are not in force, where they were asked for and are not.
     pub unlimited: Option<String>,
     /// None of the CAs that it was started with holds now: it accepts neither clients nor peers.
-    pub trusts_nobody: bool,
+    pub trusts_no_ca: bool,
     /// What its log gives as the reason of its end, where it has ended and its log names one.
     pub last_error: Option<String>,
     /// What it said of its own files when its process ended, where they keep it from running.
@@ -245,7 +245,7 @@ pub struct Serving {
     pub database_bytes_in_use: u64,
 }
 
-/// One look at the endpoint.
+/// One observation of the endpoint.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ObservedEndpoint {
     /// Whether it accepts connections at the recorded address.
@@ -266,10 +266,10 @@ pub struct ObservedEndpoint {
     pub revocations: Option<u64>,
 }
 
-/// One look at the public address of an endpoint.
+/// One observation of the public address of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ObservedPublic {
-    /// What it was told.
+    /// Its desired state.
     pub route: PublicRoute,
     /// Whether it accepts connections there by that.
     pub serving: bool,
@@ -312,11 +312,11 @@ impl ObservedMember {
             outdated: false,
             started_with: None,
             doubt: None,
-            shows: OnDisk::Same,
+            presents: OnDisk::Same,
             health: Health::NotAsked,
             disk_bytes: 0,
             unlimited: None,
-            trusts_nobody: false,
+            trusts_no_ca: false,
             last_error: None,
             bad_data: None,
         }

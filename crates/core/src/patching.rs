@@ -38,8 +38,8 @@ pub fn next(
     let is_patch = |to: &&EtcdVersion| (to.major, to.minor) == (runs.major, runs.minor) && to.patch > runs.patch;
     let version = candidates.iter().filter(is_patch).filter(|to| !is_known_bad(&policies.advisories, to)).max()?;
     let recent = || snapshots.iter().filter(|one| !one.deleting && now.duration_since(one.taken_at()).abs() < RECENT);
-    match recent().filter(|one| one.drill.is_some()).max_by_key(|one| one.taken_at()) {
-        Some(tested) => tested.is_proved().then(|| Patch::Upgrade(version.clone())),
+    match recent().filter(|one| one.restore_test.is_some()).max_by_key(|one| one.taken_at()) {
+        Some(tested) => tested.is_verified().then(|| Patch::Upgrade(version.clone())),
         // One that is under way is waited for, and one that failed is a condition.
         None => recent().next().is_none().then_some(Patch::TakeSnapshot),
     }
@@ -50,7 +50,7 @@ mod tests {
     use super::*;
     use crate::{
         advisory::{Advisory, AdvisoryKind},
-        backup::{Drill, testing::taken},
+        backup::{RestoreTestReport, testing::taken},
         condition::{Condition, ConditionKind},
         operation::Pause,
         testing::{self, always_open, at},
@@ -66,7 +66,7 @@ mod tests {
 
     fn tested(second: i64, passed: bool) -> Snapshot {
         Snapshot {
-            drill: Some(Drill { at: at(second), passed, message: String::new(), millis: 1 }),
+            restore_test: Some(RestoreTestReport { at: at(second), passed, message: String::new(), millis: 1 }),
             ..taken("hourly", second)
         }
     }

@@ -48,13 +48,13 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         StepName::ReserveAddress => status.public.is_some(),
         StepName::CloseInternet => observed.endpoint.public.is_none() && status.public.is_none(),
         StepName::UpdateCertificates => {
-            observed.issued.leaves.iter().all(|leaf| leaf.named) && all_members(&|m| m.shows == OnDisk::Same)
+            observed.issued.leaves.iter().all(|leaf| leaf.named) && all_members(&|m| m.presents == OnDisk::Same)
         }
         StepName::UpdateEtcd => {
             let slots = slots(instance, status);
             let wanted = status.run_config(&instance.spec);
             let updated = status.members.iter().all(|record| record.run == wanted);
-            let shown = observed.members.iter().all(|member| member.shows == OnDisk::Same);
+            let shown = observed.members.iter().all(|member| member.presents == OnDisk::Same);
             updated && shown && slots.missing.is_empty() && slots.surplus.is_empty() && is_serving(status, observed)
         }
         StepName::UpdateAuth => auth_is_as_wanted(instance, status, observed),

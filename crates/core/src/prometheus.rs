@@ -15,7 +15,7 @@ use crate::{
 };
 
 /// How long a scrape may fail, or a Prometheus not serve, before what waits for it calls that a failure: one that has
-/// just begun needs so long for its first look.
+/// just begun needs so long for its first observation.
 pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
 
 /// Names a Prometheus instance: `prom-` and eight of a-z0-9.
@@ -104,7 +104,7 @@ pub struct PrometheusStatus {
 /// How scraping one instance goes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Scraped {
-    /// How many members it was told of.
+    /// How many members it was given.
     pub members: u32,
     /// How many of them it reads.
     pub up: u32,
@@ -276,7 +276,7 @@ mod tests {
     }
 
     #[test]
-    fn the_condition_tells_of_a_prometheus_that_is_gone_dead_or_blind() {
+    fn the_condition_reports_a_prometheus_that_is_gone_dead_or_blind() {
         let mut watched = instance(3);
         assert_eq!(condition(&watched, None), None, "nobody asked for one");
         watched.spec.monitor = Some(crate::instance::MonitorSettings { prometheus: Some("prom-abcd1234".to_owned()) });

@@ -1,6 +1,6 @@
 //! Data of members that nothing starts from any more, and how long it is kept.
 //!
-//! A member whose data is bad, or differs from the majority's, joins anew; what it had is moved aside first. So is what
+//! A member whose data is bad, or differs from the majority's, joins anew; what it had is quarantined first. So is what
 //! the others have where a cluster goes on with one member by force. Such a copy may hold what the cluster has lost: it
 //! stays until a person removes it. Every other copy goes after a while, and earlier where the disk is nearly full.
 
@@ -145,7 +145,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_recovery_by_force_moved_aside_stays_until_a_person_removes_it() {
+    fn what_a_recovery_by_force_quarantined_stays_until_a_person_removes_it() {
         let survivor = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false };
         let mut status = testing::status(3);
         status.quorum = QuorumState::Recovering(Recovery { from: survivor.clone(), began_at: at(0), forced_at: None });

@@ -116,7 +116,8 @@ pub struct QuorumLoss {
     /// Voters that cannot come back: their data is gone, or nothing is known of them. By ordinal where they have one.
     pub lost: Vec<LostVoter>,
     /// Voters that have their data and do not answer, by ordinal.
-    pub silent: Vec<u32>,
+    #[serde(rename = "silent")]
+    pub unresponsive: Vec<u32>,
     /// Voters that have their data and answer, by ordinal.
     pub survivors: Vec<Survivor>,
     /// Voters that the others look for where they are not, since a person changed their peer URLs.
@@ -189,11 +190,12 @@ impl QuorumLoss {
     pub fn describe(&self) -> Reason {
         let answers = Fact::NoneServes { since: self.since, answer: self.survivors.len(), voters: self.voters };
         let lost = self.lost.iter().map(|voter| Fact::CannotComeBack { voter: voter.clone() });
-        let silent = (!self.silent.is_empty()).then(|| Fact::DoNotAnswer { ordinals: self.silent.clone() });
+        let unresponsive =
+            (!self.unresponsive.is_empty()).then(|| Fact::DoNotAnswer { ordinals: self.unresponsive.clone() });
         let misplaced =
             (!self.misplaced.is_empty()).then(|| Fact::DoNotFindEachOther { ordinals: self.misplaced.clone() });
         let choice = self.choice().map_or_else(|| Fact::NoSurvivor.into(), Survivor::bound);
-        Reason::from(answers).and(lost.collect::<Reason>()).and(silent).and(misplaced).and(choice)
+        Reason::from(answers).and(lost.collect::<Reason>()).and(unresponsive).and(misplaced).and(choice)
     }
 }
 

@@ -26,7 +26,7 @@ impl End {
     /// quick ends do not count: a pause that grew over a version or a setting ends with it.
     pub fn of(process: Process, run: &RunConfig, started_with: Option<&str>) -> Option<Self> {
         let Process::Exited { at, quick_exits } = process else { return None };
-        let is_other = started_with.is_some_and(|line| !run.is_told_by(line));
+        let is_other = started_with.is_some_and(|line| !run.is_described_by(line));
         Some(Self { at, times: if is_other { 0 } else { quick_exits } })
     }
 }

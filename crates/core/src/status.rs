@@ -162,7 +162,7 @@ pub struct MemberRecord {
     /// The version that it was last seen to run, as etcd prints it.
     pub version: Option<String>,
     /// It was seen to serve then, so that it held all that had been acknowledged before. Written with changes of the
-    /// record, not with each look: it may have served later.
+    /// record, not with each observation: it may have served later.
     #[serde(default)]
     pub served_at: Option<Timestamp>,
     /// Since when its process runs and says nothing that it should: it does not serve while others do, or does not answer
@@ -188,7 +188,7 @@ pub struct MemberRecord {
     pub metrics_socket: bool,
 }
 
-/// How often data was given up and made anew.
+/// How often data was abandoned and made anew.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Replaced {
     /// So many times.

@@ -31,7 +31,7 @@ pub struct Task {
     pub created_at: Timestamp,
     /// When it last changed.
     pub updated_at: Timestamp,
-    /// The desired state from before it, while the change can be taken back.
+    /// The desired state from before it, while the change can be reverted.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub before: Option<Box<Spec>>,
     /// The operation that it is, where it is one. That is no kind of its own, so that an earlier release can read the task.
@@ -105,7 +105,7 @@ impl TaskKind {
     }
 
     /// Whether the instance can go back to what it was before. Nothing leads back from new data or another CA.
-    pub fn can_be_taken_back(self) -> bool {
+    pub fn can_be_reverted(self) -> bool {
         match self {
             Self::ResizeInstance
             | Self::UpgradeInstance
@@ -212,10 +212,10 @@ impl Task {
         task
     }
 
-    /// The same, with the desired state from before it, where its kind can be taken back.
+    /// The same, with the desired state from before it, where its kind can be reverted.
     #[must_use]
     pub fn after(self, before: &Spec) -> Self {
-        let before = self.kind.can_be_taken_back().then(|| Box::new(before.clone()));
+        let before = self.kind.can_be_reverted().then(|| Box::new(before.clone()));
         Self { before, ..self }
     }
 

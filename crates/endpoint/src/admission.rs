@@ -80,7 +80,7 @@ mod tests {
     }
 
     #[test]
-    fn nobody_is_let_in_before_a_network_is_named() {
+    fn no_one_is_let_in_before_a_network_is_named() {
         assert!(!Admission::new(1).admits("127.0.0.1".parse().unwrap()));
     }
 

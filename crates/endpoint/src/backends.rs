@@ -109,7 +109,7 @@ pub struct Backends {
 struct State {
     current: Vec<Arc<Backend>>,
     draining: HashMap<SocketAddr, Former>,
-    turn: usize,
+    rotation: usize,
 }
 
 /// A member that gets no new connections.
@@ -212,9 +212,9 @@ impl Backends {
         let mut state = self.lock();
         let mut order = state.current.clone();
         if !order.is_empty() {
-            let turn = state.turn % order.len();
-            order.rotate_left(turn);
-            state.turn = state.turn.wrapping_add(1);
+            let rotation = state.rotation % order.len();
+            order.rotate_left(rotation);
+            state.rotation = state.rotation.wrapping_add(1);
         }
         drop(state);
         let now = Instant::now();

@@ -31,8 +31,8 @@ pub struct Route {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public: Option<Public>,
     /// Until when what clients send is held back; absent in normal service.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub hold: Option<Hold>,
+    #[serde(default, skip_serializing_if = "Option::is_none", rename = "hold")]
+    pub pause: Option<Pause>,
     /// How often certificates of clients were revoked. Connections from before the last time are ended.
     #[serde(default)]
     pub revocations: u64,
@@ -41,7 +41,7 @@ pub struct Route {
 impl Route {
     /// From `listen` to `backends`, and nothing else.
     pub fn new(listen: SocketAddr, backends: Vec<SocketAddr>) -> Self {
-        Self { listen, backends, parting: Vec::new(), public: None, hold: None, revocations: 0 }
+        Self { listen, backends, parting: Vec::new(), public: None, pause: None, revocations: 0 }
     }
 }
 
@@ -57,8 +57,8 @@ pub struct Public {
 /// What clients send rests in their connections for a moment: a request that met a change of leader would be lost
 /// by etcd without an answer, and its client would wait for seconds. Answers go on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Hold {
-    /// Tells one hold from the next.
+pub struct Pause {
+    /// Tells one pause from the next.
     pub number: u64,
     /// How long at most, in milliseconds: the process that asked for it may not be there any more to end it. The endpoint
     /// process holds for no longer than [`Hold::LONGEST`], however much is asked for.
@@ -69,7 +69,7 @@ pub struct Hold {
     pub leaving: Option<SocketAddr>,
 }
 
-impl Hold {
+impl Pause {
     /// The longest hold, whatever is asked for.
     pub const LONGEST: Duration = Duration::from_secs(1);
 
@@ -114,10 +114,10 @@ pub struct RouteStatus {
     /// What is done about the public address; absent where there is none, and none is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public: Option<PublicStatus>,
-    /// The number of the last hold under which everything came to rest: each request that had been passed on was
+    /// The number of the last pause under which everything was quiesced: each request that had been passed on was
     /// answered, as far as bytes tell, and the connections to members that are no backends any more were ended.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub rested: Option<u64>,
+    #[serde(default, skip_serializing_if = "Option::is_none", rename = "rested")]
+    pub quiesced: Option<u64>,
     /// The last revocation for which connections from before were, or are being, ended. An earlier release does not say.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocations: Option<u64>,

@@ -33,10 +33,11 @@ pub struct Places(Mutex<State>);
 #[derive(Debug)]
 struct State {
     limit: usize,
-    taken: BTreeMap<u64, IpAddr>,
+    /// By the number of each place: its source, and what ends its connection.
+    taken: BTreeMap<u64, (IpAddr, CancellationToken)>,
     by_source: HashMap<IpAddr, usize>,
-    /// Those that were not used yet, the oldest first.
-    unused: BTreeMap<u64, (Instant, CancellationToken)>,
+    /// Those that are not in use by their tickets, the oldest first: since when, and their numbers.
+    unused: BTreeMap<u64, (Instant, u64)>,
     next: u64,
     refused_at: Option<Instant>,
 }
@@ -45,8 +46,9 @@ struct State {
 #[derive(Debug)]
 pub struct Place {
     places: Arc<Places>,
-    /// Changed under the lock of the places only.
-    number: AtomicU64,
+    number: u64,
+    /// Its key among the unused. Changed under the lock of the places only.
+    ticket: AtomicU64,
     given_away: CancellationToken,
 }
 
@@ -95,8 +97,8 @@ impl Places {
         let mut state = self.lock();
         if !state.has_room_for(source) {
             let idle = state.unused.iter().next().filter(|(_, (since, _))| since.elapsed() >= TIMEOUT);
-            if let Some(number) = idle.map(|(number, _)| *number) {
-                state.free(number);
+            if let Some((&ticket, &(_, number))) = idle {
+                state.free(number, ticket);
             }
             if !state.has_room_for(source) {
                 state.refused_at = Some(Instant::now());
@@ -104,10 +106,10 @@ impl Places {
             }
         }
         let (number, given_away) = (state.number(), CancellationToken::new());
-        state.taken.insert(number, source);
+        state.taken.insert(number, (source, given_away.clone()));
         *state.by_source.entry(source).or_default() += 1;
-        state.unused.insert(number, (Instant::now(), given_away.clone()));
-        Some(Place { places: Arc::clone(self), number: number.into(), given_away })
+        state.unused.insert(number, (Instant::now(), number));
+        Some(Place { places: Arc::clone(self), number, ticket: number.into(), given_away })
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -116,7 +118,7 @@ impl Places {
 }
 
 impl State {
-    /// A number that no place had before.
+    /// A number that no place and no ticket had before.
     fn number(&mut self) -> u64 {
         self.next += 1;
         self.next
@@ -132,11 +134,11 @@ impl State {
     }
 
     /// Ends what has the place, where it is taken still.
-    fn free(&mut self, number: u64) {
-        if let Some((_, given_away)) = self.unused.remove(&number) {
+    fn free(&mut self, number: u64, ticket: u64) {
+        let Some((source, given_away)) = self.taken.remove(&number) else { return };
+        if self.unused.remove(&ticket).is_some() {
             given_away.cancel();
         }
-        let Some(source) = self.taken.remove(&number) else { return };
         if let Some(own) = self.by_source.get_mut(&source) {
             *own -= 1;
             if *own == 0 {
@@ -150,27 +152,27 @@ impl Place {
     /// The connection is used: it keeps its place for as long as it lasts.
     pub fn used(&self) {
         let mut state = self.places.lock();
-        state.unused.remove(&self.number());
+        state.unused.remove(&self.ticket());
     }
 
-    /// The connection is not used for now: it may have to give way again. Its place gets a new number, so that the one that has
+    /// The connection is not used for now: it may have to give way again. Its place gets a new ticket, so that the one that has
     /// rested longest is always the first.
     pub fn rests(&self) {
         let mut state = self.places.lock();
-        let Some(source) = state.taken.remove(&self.number()) else { return };
-        let number = state.number();
-        state.taken.insert(number, source);
-        state.unused.insert(number, (Instant::now(), self.given_away.clone()));
-        self.number.store(number, Ordering::Relaxed);
+        if state.taken.contains_key(&self.number) {
+            let ticket = state.number();
+            state.unused.insert(ticket, (Instant::now(), self.number));
+            self.ticket.store(ticket, Ordering::Relaxed);
+        }
     }
 
     fn is_used(&self) -> bool {
         let state = self.places.lock();
-        !state.unused.contains_key(&self.number())
+        !state.unused.contains_key(&self.ticket())
     }
 
-    fn number(&self) -> u64 {
-        self.number.load(Ordering::Relaxed)
+    fn ticket(&self) -> u64 {
+        self.ticket.load(Ordering::Relaxed)
     }
 
     /// Ready once the place is another's.
@@ -242,7 +244,7 @@ impl<'a> Usage<'a> {
 impl Drop for Place {
     fn drop(&mut self) {
         let mut state = self.places.lock();
-        state.free(self.number());
+        state.free(self.number, self.ticket());
     }
 }
 
@@ -305,7 +307,7 @@ mod tests {
     }
 
     #[tokio::test(start_paused = true)]
-    async fn who_says_nothing_for_long_loses_its_place_and_who_is_at_work_never() {
+    async fn a_client_that_says_nothing_for_long_loses_its_place_and_who_is_at_work_never() {
         let places = Places::new(2);
         let (idle, busy) = (places.take(source(1)).unwrap(), used(&places, 1).unwrap());
         let minute = Duration::from_secs(60);

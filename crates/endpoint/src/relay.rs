@@ -36,7 +36,7 @@ thread_local! {
 /// Passes bytes both ways until both sides ended their sending; an end of one side is passed on at once
 /// (half-close). A connection with one side ended and `half_closed_idle` without a byte ends too. While the gate
 /// is shut, nothing more is read from the client; what was read before is passed on, and so is every answer. `usage` is
-/// told how much has passed.
+/// informed of how much has passed.
 pub async fn relay(
     client: &mut TcpStream,
     backend: &mut TcpStream,
@@ -63,8 +63,8 @@ pub async fn relay(
             return Poll::Ready(Ok(()));
         }
         if inwards_ended || outwards_ended {
-            let silent = before == (inwards.passed, outwards.passed);
-            if idle.is_none() || !silent {
+            let is_idle = before == (inwards.passed, outwards.passed);
+            if idle.is_none() || !is_idle {
                 idle = Some(Box::pin(tokio::time::sleep(half_closed_idle)));
             }
             if let Some(idle) = &mut idle {

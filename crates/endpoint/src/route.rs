@@ -25,9 +25,9 @@ use crate::{
     backends::{Backends, Farewell},
     files::{PublicStatus, Route, RouteStatus},
     gate::Gate,
+    pause::{Pausable, Paused},
     places::{Place, Places, Usage},
     relay::relay,
-    rest::{Holding, Resting},
     sockets,
 };
 
@@ -41,7 +41,7 @@ pub struct RouteServer {
     error: Option<String>,
     public: Option<Listener>,
     public_error: Option<String>,
-    hold: Option<Holding>,
+    pause: Option<Paused>,
     shared: Arc<Shared>,
 }
 
@@ -93,7 +93,7 @@ struct Counters {
     bytes_out: AtomicU64,
 }
 
-impl Resting for Shared {
+impl Pausable for Shared {
     fn gate(&self) -> &Gate {
         &self.gate
     }
@@ -126,20 +126,20 @@ impl RouteServer {
             connections: TaskTracker::new(),
             counters: Counters::default(),
         });
-        Self { route, listener: None, error: None, public: None, public_error: None, hold: None, shared }
+        Self { route, listener: None, error: None, public: None, public_error: None, pause: None, shared }
     }
 
     /// Follows `route`: passes new connections to its backends and listens where it says. A listener that
-    /// cannot be opened is tried again by the next call. `news` is told when a hold has come to rest.
+    /// cannot be opened is tried again by the next call. `news` is notified when a paused route is quiesced.
     pub async fn apply(&mut self, route: Route, news: &Arc<Notify>) {
         let is_same = self.route.backends == route.backends && self.route.parting == route.parting;
         if !is_same || self.listener.is_none() {
             self.shared.backends.set(&route.backends, &route.parting, self.shared.options.drain);
         }
-        if self.hold.as_ref().map(Holding::hold) != route.hold {
+        if self.pause.as_ref().map(Paused::pause) != route.pause {
             // The one before is over before the next begins.
-            self.hold = None;
-            self.hold = route.hold.map(|hold| Holding::begin(hold, Arc::clone(&self.shared), Arc::clone(news)));
+            self.pause = None;
+            self.pause = route.pause.map(|pause| Paused::begin(pause, Arc::clone(&self.shared), Arc::clone(news)));
         }
         self.shared
             .revocations
@@ -186,7 +186,7 @@ impl RouteServer {
             draining: self.shared.backends.draining(),
             serving: self.serving(),
             public: self.public_status(),
-            rested: self.hold.as_ref().and_then(Holding::rested),
+            quiesced: self.pause.as_ref().and_then(Paused::quiesced),
             revocations: Some(*self.shared.revocations.borrow()),
             error: self.error.clone(),
             connections: self.shared.places.taken() as u64,
@@ -217,7 +217,7 @@ impl RouteServer {
     }
 }
 
-/// Sees to it that `listener` listens at `wanted`, or nowhere. What cannot be opened is told; the one before goes on
+/// Sees to it that `listener` listens at `wanted`, or nowhere. What cannot be opened is reported; the one before goes on
 /// until then.
 async fn listen(
     listener: &mut Option<Listener>,

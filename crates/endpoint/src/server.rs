@@ -85,7 +85,7 @@ struct Server {
     options: Options,
     routes: BTreeMap<String, RouteServer>,
     closing: TaskTracker,
-    /// Told when there is something to report that no file says.
+    /// Notified when there is something to report that no file says.
     news: Arc<Notify>,
     written: Option<Status>,
 }
@@ -99,7 +99,7 @@ impl Server {
         let (wanted, limits) = match read.map_err(std::io::Error::from).flatten() {
             Ok(read) => read,
             Err(error) => {
-                // What is served is not given up for a folder that cannot be read for a moment.
+                // What is served is not abandoned for a folder that cannot be read for a moment.
                 warn!("cannot read the routes in {}: {error}", self.options.dir.display());
                 return;
             }

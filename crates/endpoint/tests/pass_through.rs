@@ -9,7 +9,7 @@ use std::{
 
 use cetcd_endpoint::{
     Error, Options,
-    files::{self, Hold, Route, RouteStatus},
+    files::{self, Pause, Route, RouteStatus},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -57,13 +57,13 @@ impl Endpoint {
         write_route(self.dir.path(), self.listen, backends, None);
     }
 
-    fn hold(&self, backends: &[SocketAddr], number: u64, length: Duration) {
+    fn pause(&self, backends: &[SocketAddr], number: u64, length: Duration) {
         self.hold_until(backends, number, length, None);
     }
 
     fn hold_until(&self, backends: &[SocketAddr], number: u64, length: Duration, leaving: Option<SocketAddr>) {
         let milliseconds = u64::try_from(length.as_millis()).unwrap();
-        write_route(self.dir.path(), self.listen, backends, Some(Hold { number, milliseconds, leaving }));
+        write_route(self.dir.path(), self.listen, backends, Some(Pause { number, milliseconds, leaving }));
     }
 
     async fn connect(&self) -> TcpStream {
@@ -92,8 +92,8 @@ impl Drop for Endpoint {
     }
 }
 
-fn write_route(dir: &Path, listen: SocketAddr, backends: &[SocketAddr], hold: Option<Hold>) {
-    let route = serde_json::to_vec(&Route { hold, ..Route::new(listen, backends.to_vec()) }).unwrap();
+fn write_route(dir: &Path, listen: SocketAddr, backends: &[SocketAddr], pause: Option<Pause>) {
+    let route = serde_json::to_vec(&Route { pause, ..Route::new(listen, backends.to_vec()) }).unwrap();
     files::write_atomically(&files::route_path(dir, INSTANCE), &route, false).unwrap();
 }
 
@@ -349,7 +349,7 @@ async fn more_connections_than_allowed_are_closed_until_others_end() {
 }
 
 #[tokio::test]
-async fn connections_that_are_never_used_keep_nobody_out() {
+async fn connections_that_are_never_used_keep_no_one_out() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let member = listener.local_addr().unwrap();
     let endpoint = Endpoint::start(&[member], |options| options.max_connections = 3).await;
@@ -440,8 +440,8 @@ async fn pair(change: impl FnOnce(&mut Options)) -> (Endpoint, TcpStream, TcpStr
 #[tokio::test]
 async fn while_a_route_is_held_requests_wait_and_answers_pass() {
     let (endpoint, mut client, mut member, address) = pair(|_| {}).await;
-    endpoint.hold(&[address], 7, Duration::from_secs(1));
-    endpoint.status_where(|status| status.rested == Some(7)).await;
+    endpoint.pause(&[address], 7, Duration::from_secs(1));
+    endpoint.status_where(|status| status.quiesced == Some(7)).await;
     client.write_all(b"question").await.unwrap();
     member.write_all(b"news").await.unwrap();
     let mut text = [0; 4];
@@ -453,14 +453,14 @@ async fn while_a_route_is_held_requests_wait_and_answers_pass() {
     endpoint.route(&[address]);
     soon(member.read_exact(&mut question)).await.unwrap();
     assert_eq!(&question, b"question");
-    endpoint.status_where(|status| status.rested.is_none()).await;
+    endpoint.status_where(|status| status.quiesced.is_none()).await;
 }
 
 #[tokio::test]
-async fn a_hold_is_over_once_the_member_that_leaves_has_said_goodbye() {
+async fn a_pause_is_over_once_the_member_that_leaves_has_said_goodbye() {
     let (endpoint, mut client, mut member, address) = pair(|_| {}).await;
     endpoint.hold_until(&[address], 3, Duration::from_secs(1), Some(address));
-    endpoint.status_where(|status| status.rested == Some(3)).await;
+    endpoint.status_where(|status| status.quiesced == Some(3)).await;
     let held = Instant::now();
     client.write_all(b"question").await.unwrap();
     let mut question = [0; 8];
@@ -478,7 +478,7 @@ async fn an_answer_that_took_long_is_not_taken_for_the_goodbye() {
     let mut client = endpoint.connect().await;
     let (mut member, _) = soon(listener.accept()).await.unwrap();
     endpoint.hold_until(&[address], 3, Duration::from_secs(1), Some(address));
-    endpoint.status_where(|status| status.rested == Some(3)).await;
+    endpoint.status_where(|status| status.quiesced == Some(3)).await;
     member.write_all(b"answer").await.unwrap();
     client.write_all(b"question").await.unwrap();
     let mut question = [0; 8];
@@ -490,12 +490,12 @@ async fn an_answer_that_took_long_is_not_taken_for_the_goodbye() {
 }
 
 #[tokio::test]
-async fn who_comes_while_a_route_is_held_meets_no_member_that_ends() {
+async fn a_client_that_comes_while_a_route_is_held_meets_no_member_that_ends() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let endpoint = Endpoint::start(&[address], |_| {}).await;
-    endpoint.hold(&[address], 3, Duration::from_secs(1));
-    endpoint.status_where(|status| status.rested == Some(3)).await;
+    endpoint.pause(&[address], 3, Duration::from_secs(1));
+    endpoint.status_where(|status| status.quiesced == Some(3)).await;
     let mut client = endpoint.connect().await;
     client.write_all(b"question").await.unwrap();
     let arrives = tokio::time::timeout(Duration::from_millis(200), listener.accept()).await;
@@ -505,10 +505,10 @@ async fn who_comes_while_a_route_is_held_meets_no_member_that_ends() {
 }
 
 #[tokio::test]
-async fn a_hold_that_nobody_ends_is_over_by_itself() {
+async fn a_pause_that_no_one_ends_is_over_by_itself() {
     let (endpoint, mut client, mut member, address) = pair(|_| {}).await;
-    endpoint.hold(&[address], 1, Duration::from_secs(3600));
-    endpoint.status_where(|status| status.rested == Some(1)).await;
+    endpoint.pause(&[address], 1, Duration::from_secs(3600));
+    endpoint.status_where(|status| status.quiesced == Some(1)).await;
     client.write_all(b"question").await.unwrap();
     let mut question = [0; 8];
     soon(member.read_exact(&mut question)).await.unwrap();
@@ -516,7 +516,7 @@ async fn a_hold_that_nobody_ends_is_over_by_itself() {
 }
 
 #[tokio::test]
-async fn a_hold_leaves_the_connections_to_dropped_members_for_them_to_end() {
+async fn a_pause_leaves_the_connections_to_dropped_members_for_them_to_end() {
     let (a, b) = (Member::start(b'a').await, Member::start(b'b').await);
     let endpoint = Endpoint::start(&[a.address, b.address], |_| {}).await;
     let mut streams = [endpoint.connect().await, endpoint.connect().await];
@@ -524,8 +524,8 @@ async fn a_hold_leaves_the_connections_to_dropped_members_for_them_to_end() {
     streams.reverse();
     let [mut first, mut second] = streams;
     let (dropped, stays) = if names[1] == b'a' { (&mut first, &mut second) } else { (&mut second, &mut first) };
-    endpoint.hold(&[b.address], 1, Duration::from_secs(1));
-    endpoint.status_where(|status| status.rested == Some(1)).await;
+    endpoint.pause(&[b.address], 1, Duration::from_secs(1));
+    endpoint.status_where(|status| status.quiesced == Some(1)).await;
     endpoint.route(&[b.address]);
     echo(dropped, b"goes").await;
     echo(stays, b"stay").await;

@@ -9,7 +9,7 @@ use std::{
 
 use cetcd_endpoint::{
     Options,
-    files::{self, Hold, Public, Route, RouteStatus},
+    files::{self, Pause, Public, Route, RouteStatus},
 };
 use tokio::{
     io::{AsyncReadExt, AsyncWriteExt},
@@ -154,7 +154,7 @@ async fn whoever_is_taken_off_the_list_is_cut_and_the_others_go_on() {
 }
 
 #[tokio::test]
-async fn a_public_address_that_is_given_up_is_closed_with_its_connections_and_the_other_goes_on() {
+async fn a_public_address_that_is_abandoned_is_closed_with_its_connections_and_the_other_goes_on() {
     let mut world = World::start(|_| {}).await;
     let mut cut = world.connect(FRIEND).await;
     let mut stays = TcpStream::connect(world.route.listen).await.unwrap();
@@ -168,18 +168,18 @@ async fn a_public_address_that_is_given_up_is_closed_with_its_connections_and_th
 }
 
 #[tokio::test]
-async fn a_hold_holds_back_what_comes_by_the_public_address_too() {
+async fn a_pause_holds_back_what_comes_by_the_public_address_too() {
     let mut world = World::start(|_| {}).await;
     let mut client = world.connect(FRIEND).await;
     assert!(echoes(&mut client).await);
-    world.route.hold = Some(Hold { number: 7, milliseconds: 1000, leaving: None });
+    world.route.pause = Some(Pause { number: 7, milliseconds: 1000, leaving: None });
     world.write();
-    world.status_where(|status| status.rested == Some(7)).await;
+    world.status_where(|status| status.quiesced == Some(7)).await;
     client.write_all(b"held").await.unwrap();
     let mut answer = [0; 4];
     let early = tokio::time::timeout(Duration::from_millis(50), client.read_exact(&mut answer)).await;
     assert!(early.is_err(), "nothing is passed on meanwhile");
-    world.route.hold = None;
+    world.route.pause = None;
     world.write();
     soon(client.read_exact(&mut answer)).await.unwrap();
     assert_eq!(answer, *b"held");
@@ -195,7 +195,7 @@ async fn connections_by_the_public_address_take_half_of_the_places_at_the_most()
 }
 
 #[tokio::test]
-async fn a_public_address_that_is_in_use_is_told_and_keeps_nobody_from_the_other() {
+async fn a_public_address_that_is_in_use_is_reported_and_keeps_no_one_from_the_other() {
     let mut world = World::start(|_| {}).await;
     let taken = TcpListener::bind((FRIEND, 0)).await.unwrap();
     world.public().listen = taken.local_addr().unwrap();

@@ -16,6 +16,9 @@ pub trait EtcdAdmin: Send + Sync + 'static {
     /// Bounded in time: a member that accepts connections without answering is an error, not a wait.
     async fn probe(&self, target: &Target) -> Result<Serving, super::Error>;
 
+    /// The same, where it is known that a quorum may not answer soon: an error once `longest` has passed.
+    async fn probe_briefly(&self, target: &Target, longest: Duration) -> Result<Serving, super::Error>;
+
     /// The member's own metrics, in Prometheus text format, at most 8 MiB.
     async fn metrics(&self, target: &Target) -> Result<String, super::Error>;
 
@@ -27,7 +30,7 @@ pub trait EtcdAdmin: Send + Sync + 'static {
     /// `longest`.
     async fn have_passed_on(&self, members: &[Target], longest: Duration) -> bool;
 
-    /// Drops every connection to the instance's members, and the passwords that it was told of them.
+    /// Drops every connection to the instance's members, and the passwords that it was given for them.
     fn forget(&self, instance: &InstanceId);
 }
 

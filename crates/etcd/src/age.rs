@@ -30,7 +30,7 @@ const AT_ONCE: usize = 64;
 const NO_LEASE: i64 = 0;
 /// Followers apply what is committed within moments.
 const CATCH_UP: Duration = Duration::from_secs(30);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// Whether members of `from` have to make a raft snapshot before they can start as `to`.
 pub fn must_age(from: &EtcdVersion, to: &EtcdVersion) -> bool {
@@ -81,7 +81,7 @@ impl LiveAdmin {
             if Instant::now() > deadline {
                 return Err(Error::NotInSync { id: status.member_id });
             }
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     }
 }

@@ -11,7 +11,7 @@ use crate::Error;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// Nothing came back, or that the member cannot serve now: another may.
-    Silent,
+    Unresponsive,
     /// The client is no user of etcd, or not root.
     NotRoot,
     /// The token is from before a change of users or roles. The next try has a new one.
@@ -67,11 +67,11 @@ const TEXTS: &[(&str, Kind)] = &[
     ("user name is empty", Kind::NotRoot),
     ("permission denied", Kind::NotRoot),
     ("invalid auth token", Kind::NotRoot),
-    ("no leader", Kind::Silent),
-    ("leader changed", Kind::Silent),
-    ("request timed out", Kind::Silent),
-    ("too many requests", Kind::Silent),
-    ("server stopped", Kind::Silent),
+    ("no leader", Kind::Unresponsive),
+    ("leader changed", Kind::Unresponsive),
+    ("request timed out", Kind::Unresponsive),
+    ("too many requests", Kind::Unresponsive),
+    ("server stopped", Kind::Unresponsive),
     ("rpc not supported for learner", Kind::Learner),
 ];
 
@@ -81,7 +81,7 @@ const PREFIXES: [&str; 4] = ["etcdserver: ", "auth: ", "raft: ", "unknown "];
 impl Kind {
     fn of(message: &str) -> Self {
         if !PREFIXES.iter().any(|prefix| message.starts_with(prefix)) {
-            return Self::Silent;
+            return Self::Unresponsive;
         }
         TEXTS.iter().find(|(text, _)| message.contains(text)).map_or(Self::Refused, |(_, kind)| *kind)
     }
@@ -100,14 +100,14 @@ impl Failure {
     pub fn new(address: SocketAddr, error: &etcd_client::Error) -> Self {
         let kind = match error {
             etcd_client::Error::GRpcStatus(status) if status.source().is_none() => Kind::of(status.message()),
-            _ => Kind::Silent,
+            _ => Kind::Unresponsive,
         };
         Self { kind, address, reason: reason(error) }
     }
 
     /// The member at `address` did not answer, as `reason` says.
-    pub fn silent(address: SocketAddr, reason: String) -> Self {
-        Self { kind: Kind::Silent, address, reason }
+    pub fn unresponsive(address: SocketAddr, reason: String) -> Self {
+        Self { kind: Kind::Unresponsive, address, reason }
     }
 
     /// The error, where it was about the member `id`.
@@ -134,7 +134,7 @@ impl From<Failure> for Error {
     fn from(failure: Failure) -> Self {
         let Failure { kind, address, reason } = failure;
         match kind {
-            Kind::Silent | Kind::OldToken | Kind::Learner => Self::NotServing { address, reason },
+            Kind::Unresponsive | Kind::OldToken | Kind::Learner => Self::NotServing { address, reason },
             Kind::NotRoot | Kind::WrongPassword => Self::NotRoot { address, reason },
             Kind::TooManyLearners => Self::TooManyLearners,
             Kind::UnsafeReconfiguration => Self::UnsafeReconfiguration { reason },
@@ -175,7 +175,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_learner_that_lags_is_told_from_a_voter() {
+    fn a_learner_that_lags_is_distinguished_from_a_voter() {
         let lagging = "etcdserver: can only promote a learner member which is in sync with leader";
         assert_eq!(Kind::of(lagging), Kind::NotInSync);
         assert_eq!(Kind::of("etcdserver: can only promote a learner member"), Kind::NotALearner);
@@ -184,9 +184,9 @@ mod tests {
     #[test]
     fn what_only_this_member_cannot_do_may_be_asked_of_another() {
         for text in ["etcdserver: no leader", "etcdserver: request timed out, possibly due to connection lost"] {
-            assert_eq!(Kind::of(text), Kind::Silent);
+            assert_eq!(Kind::of(text), Kind::Unresponsive);
         }
-        assert_eq!(Kind::of("transport is closing"), Kind::Silent);
+        assert_eq!(Kind::of("transport is closing"), Kind::Unresponsive);
         assert_eq!(Kind::of("etcdserver: something new"), Kind::Refused);
     }
 

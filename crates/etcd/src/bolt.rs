@@ -63,7 +63,7 @@ impl Contents {
 pub struct Reader {
     /// Revisions after it are left out of what is counted and summed.
     until: i64,
-    /// 0 until the first meta page told.
+    /// 0 until the first meta page was read.
     page_size: usize,
     /// It begins as no database does.
     hopeless: bool,
@@ -230,11 +230,11 @@ impl Reader {
         let Some(next) = number.checked_add(1) else { return };
         self.next_page = next;
         self.put(number, Summary::default());
-        self.look_at(number, bytes);
+        self.inspect(number, bytes);
         self.flow_over(number, bytes);
     }
 
-    fn look_at(&mut self, number: u32, bytes: &[u8]) {
+    fn inspect(&mut self, number: u32, bytes: &[u8]) {
         if number < 2
             && let Some(meta) = meta(bytes, 0)
             && self.meta.as_ref().is_none_or(|other| meta.transaction > other.transaction)

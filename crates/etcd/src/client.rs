@@ -37,7 +37,7 @@ pub struct Options {
 
 impl Default for Options {
     /// One and a half seconds: longer than an election at etcd's defaults, shorter than the two seconds
-    /// between two looks at a member.
+    /// between two observations of a member.
     fn default() -> Self {
         Self { timeout: Duration::from_millis(1500) }
     }
@@ -216,14 +216,14 @@ impl LiveAdmin {
             Ok(answer) => Ok(answer),
             Err(_) => {
                 self.drop_connection(target, Use::Probes);
-                Err(not_serving(target, self.too_slow()))
+                Err(not_serving(target, too_slow(self.options.timeout)))
             }
         }
     }
+}
 
-    fn too_slow(&self) -> String {
-        format!("no answer within {} ms", self.options.timeout.as_millis())
-    }
+fn too_slow(longest: Duration) -> String {
+    format!("no answer within {} ms", longest.as_millis())
 }
 
 #[async_trait]
@@ -232,10 +232,15 @@ impl EtcdAdmin for LiveAdmin {
         Box::pin(self.ask(target)).await
     }
 
+    async fn probe_briefly(&self, target: &Target, longest: Duration) -> Result<Serving> {
+        let answer = tokio::time::timeout(longest, self.probe(target)).await;
+        answer.unwrap_or_else(|_| Err(not_serving(target, too_slow(longest))))
+    }
+
     async fn metrics(&self, target: &Target) -> Result<String> {
         tokio::time::timeout(self.options.timeout, metrics::get(target, &self.connectors))
             .await
-            .unwrap_or_else(|_| Err(self.too_slow()))
+            .unwrap_or_else(|_| Err(too_slow(self.options.timeout)))
             .map_err(|reason| not_serving(target, reason))
     }
 
@@ -320,7 +325,7 @@ impl Answer for etcd_client::Error {
 
 impl Answer for Failure {
     fn is_answer(&self) -> bool {
-        self.kind != Kind::Silent
+        self.kind != Kind::Unresponsive
     }
 }
 

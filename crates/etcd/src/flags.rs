@@ -11,7 +11,7 @@ use cetcd_core::{
     member::{METRICS_SOCKET, MemberPaths, MemberSpec, Start},
 };
 
-/// Counts the releases that start members otherwise than the one before, with the same wishes. One that changes a flag
+/// Counts the releases that start members otherwise than the one before, with the same desired state. One that changes a flag
 /// raises it: members that an earlier release started then restart in the maintenance window.
 pub const REVISION: u32 = 4;
 
@@ -184,7 +184,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_is_told_who_it_is_where_it_serves_and_what_to_show() {
+    fn a_member_is_given_its_name_its_addresses_and_its_certificates() {
         let arguments = command_arguments(&spec("v3.5.16"), &paths());
         let expected = [
             "--name=etcd-abcd1234-etcd-2",
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn https_without_client_certificates_trusts_nobody_in_particular() {
+    fn https_without_client_certificates_trusts_no_one_in_particular() {
         let mut open = spec("v3.5.16");
         open.run.security = Security { https: true, client_cert_auth: false };
         let arguments = command_arguments(&open, &paths());

@@ -1,4 +1,4 @@
-//! What a member's files tell of it, without etcd: how much of its log it knows to be committed.
+//! What a member's files say of it, without etcd: how much of its log it knows to be committed.
 //!
 //! A member that was started again without a quorum answers no client. Its write-ahead log is a row of frames: a
 //! length of eight bytes, whose uppermost one counts what fills up to the next eight, and a message with a kind, a
@@ -85,7 +85,7 @@ fn frame(log: &mut impl Read) -> io::Result<Option<(u64, Vec<u8>)>> {
     let mut bytes = Vec::new();
     log.take(size + filler).read_to_end(&mut bytes)?;
     let size = usize::try_from(size).map_err(|_| broken())?;
-    // Cut off by a crash: it was never told to anyone.
+    // Cut off by a crash: it was never acknowledged.
     let Some(message) = bytes.get(..size) else { return Ok(None) };
     let data = fields(message).find_map(|field| match field {
         Ok((3, Value::Bytes(data))) => Some(data.to_vec()),

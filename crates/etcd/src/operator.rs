@@ -18,7 +18,7 @@ pub trait EtcdOperator: EtcdAdmin {
     /// The passwords with which members of `instance` are asked as root where they do not take the control
     /// plane's certificate for root, that is where https or client certificates are off: each in turn, until
     /// one is right, which is the first from then on. None forgets them. They are used only once a member
-    /// refuses without, so that they may be told before auth is on.
+    /// refuses without, so that they may be given before auth is on.
     fn log_in_with(&self, instance: &InstanceId, root_passwords: &[&str]);
 
     /// The members of the cluster by rising ID, after a read that took a quorum.
@@ -104,7 +104,7 @@ pub trait EtcdOperator: EtcdAdmin {
     async fn snapshot(&self, target: &Target, login: Option<&Login>) -> Result<SnapshotStream, Error>;
 
     /// Writes a snapshot of the member's database to `into`, which is replaced only when the snapshot is whole
-    /// and its hash right. The file is 0600, and what it holds is in its [`SnapshotInfo`]. Given up on after
+    /// and its hash right. The file is 0600, and what it holds is in its [`SnapshotInfo`]. Abandoned after
     /// 30 s without a byte. `etcdutl snapshot restore` takes it.
     async fn snapshot_to_file(&self, target: &Target, into: &Path) -> Result<SnapshotInfo, Error>;
 }

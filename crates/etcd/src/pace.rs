@@ -31,7 +31,7 @@ impl Pace {
     }
 }
 
-/// Keeps what it is told of to a pace.
+/// Keeps a stream of bytes to a pace.
 #[derive(Debug, Default)]
 pub(crate) struct Pacer {
     pub pace: Pace,

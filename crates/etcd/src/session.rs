@@ -22,8 +22,8 @@ use crate::{
 
 /// etcd gives up on a proposal after 7 s at its defaults, and then says so.
 pub const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How often it is looked whether the lead has been handed over.
-const LEADER_LOOK_EVERY: Duration = Duration::from_millis(4);
+/// How often it is checked whether leadership has been handed over.
+const LEADER_POLL_EVERY: Duration = Duration::from_millis(4);
 /// Hashing or compacting goes through the whole database once.
 pub const SCAN_TIMEOUT: Duration = Duration::from_secs(120);
 /// Reported are 2 to 20 s for each GB.
@@ -141,7 +141,7 @@ impl Session {
             call().await.map_err(|error| Failure::new(address, &error))
         };
         let too_slow = || format!("no answer within {} ms", limit.as_millis());
-        tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| Err(Failure::silent(address, too_slow())))
+        tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| Err(Failure::unresponsive(address, too_slow())))
     }
 
     /// Whether there is a password to log in with, that was not just refused.
@@ -218,7 +218,8 @@ impl Session {
             let options = learner.then(|| MemberAddOptions::new().with_is_learner());
             self.client.cluster_client().member_add([peer_url.to_owned()], options).await
         };
-        let unnamed = || Failure::silent(self.target.address, "it added a member without saying which".to_owned());
+        let unnamed =
+            || Failure::unresponsive(self.target.address, "it added a member without saying which".to_owned());
         match self.ask(CHANGE_TIMEOUT, add).await {
             Ok(added) => Ok(added.member().map(etcd_client::Member::id).ok_or_else(unnamed)?),
             // An earlier try whose answer was lost.
@@ -275,12 +276,12 @@ impl Session {
         if status.leader_id != Some(status.member_id) {
             return Err(Error::NotLeader { address: self.target.address });
         }
-        let hand_over = || async { self.client.maintenance_client().move_leader(to).await };
-        let asked = Box::pin(self.ask(CHANGE_TIMEOUT, hand_over));
+        let transfer_to = || async { self.client.maintenance_client().move_leader(to).await };
+        let asked = Box::pin(self.ask(CHANGE_TIMEOUT, transfer_to));
         // etcd looks only every 100 ms whether it is done, and clients may be held back meanwhile.
         let done = Box::pin(async {
             loop {
-                tokio::time::sleep(LEADER_LOOK_EVERY).await;
+                tokio::time::sleep(LEADER_POLL_EVERY).await;
                 if self.status().await.is_ok_and(|status| status.leader_id == Some(to)) {
                     return;
                 }
@@ -345,7 +346,7 @@ impl Session {
         let hash = || async { self.client.maintenance_client().hash_kv(revision).await };
         let answer = self.ask(SCAN_TIMEOUT, hash).await.map_err(|failure| failure.about_revision(revision))?;
         let revision = match (answer.hash_revision(), revision) {
-            // Told from 3.6.
+            // Reported from 3.6.
             (0, 0) => answer.header().map_or(0, etcd_client::ResponseHeader::revision),
             (0, asked) => asked,
             (answer, _) => answer,

@@ -46,7 +46,8 @@ pub struct Permission {
 }
 
 impl Permission {
-    fn is_of_the_same_keys(&self, other: &Self) -> bool {
+    /// Whether both are for the same range: etcd keeps one permission for each.
+    pub fn is_of_the_same_keys(&self, other: &Self) -> bool {
         self.from == other.from && self.to == other.to
     }
 }
@@ -84,7 +85,7 @@ pub struct WantedUser {
     pub name: String,
     /// Its password from now on; absent to leave that as it is.
     pub password: Option<Zeroizing<String>>,
-    /// What a new user gets where `password` is absent: a password that is told to no one, so that only a certificate lets it
+    /// What a new user gets where `password` is absent: a password that is shown to no one, so that only a certificate lets it
     /// in. etcd 3.3 has no users without one.
     pub unknown_password: Zeroizing<String>,
     /// Exactly the roles that it is to have; absent to leave them as they are.

@@ -41,7 +41,7 @@ pub fn fatal(words: &str) -> Option<String> {
     Some(if line.chars().count() > LONGEST { line.chars().take(LONGEST).chain(['…']).collect() } else { line })
 }
 
-/// How much a line tells of an end.
+/// How much a line says about an end.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Weight {
     Error,
@@ -113,7 +113,7 @@ main.main()
     }
 
     #[test]
-    fn a_mismatch_with_its_peers_is_told_from_an_address_in_use() {
+    fn a_mismatch_with_its_peers_is_distinguished_from_an_address_in_use() {
         let bad = "starting\n{\"level\":\"fatal\",\"msg\":\"discovery failed\",\"error\":\"found data inconsistency with peers\"}\n";
         assert!(of_bad_data(bad).is_some_and(|line| line.contains("inconsistency")));
         assert_eq!(of_bad_data("listen tcp 127.0.0.1:2380: bind: address already in use\n"), None);

@@ -64,7 +64,7 @@ fn what_came_later_can_be_left_out() {
 }
 
 #[test]
-fn where_the_last_keys_are_gone_the_compaction_tells_the_revision() {
+fn where_the_last_keys_are_gone_the_compaction_reports_the_revision() {
     let database = Database { keys: vec![(5, b"v".to_vec())], compacted: 70, ..Database::default() };
     let info = read(&database.snapshot(), 4096, i64::MAX);
     assert_eq!((info.revision, info.compact_revision, info.total_keys), (70, 70, 1));

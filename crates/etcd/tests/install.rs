@@ -168,7 +168,7 @@ async fn an_archive_without_etcd_or_with_another_version_is_refused() {
 }
 
 #[tokio::test]
-async fn nobody_at_the_address_says_what_to_do_instead() {
+async fn no_listener_at_the_address_says_what_to_do_instead() {
     let folder = tempfile::tempdir().unwrap();
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let url = format!("http://{}/{{version}}", listener.local_addr().unwrap());

@@ -101,7 +101,7 @@ async fn a_member_without_https_is_asked_in_plain() {
 }
 
 #[tokio::test]
-async fn nobody_at_the_address_is_said_at_once() {
+async fn no_listener_at_the_address_is_said_at_once() {
     let address = addresses().0;
     let credentials = Some(Credentials::issue(&[address]).control_plane);
     let instance = cetcd_core::InstanceId::parse("etcd-test0000").unwrap();
@@ -115,7 +115,7 @@ async fn nobody_at_the_address_is_said_at_once() {
 }
 
 #[tokio::test]
-async fn a_frozen_member_is_given_up_on_in_time_and_leaks_nothing_and_is_found_again() {
+async fn a_frozen_member_is_abandoned_in_time_and_leaks_nothing_and_is_found_again() {
     let mut member = Member::start(&newest(), true);
     member.serving(&admin()).await;
     let admin = LiveAdmin::new(Options { timeout: Duration::from_millis(300) });
@@ -178,7 +178,7 @@ async fn credentials_that_are_no_pem_are_not_repeated() {
 }
 
 #[tokio::test]
-async fn the_files_of_a_member_that_has_ended_tell_who_it_was_and_how_far() {
+async fn the_files_of_a_member_that_has_ended_report_who_it_was_and_how_far() {
     let admin = admin();
     for version in versions().installed() {
         let mut member = Member::start(&version, true);

@@ -329,8 +329,8 @@ async fn use_password(version: &EtcdVersion) {
     let mut member = Member::start(version, false);
     member.serving(&first).await;
     let through = [member.target.clone()];
-    let nobody = first.set_root_password(&through, "early").await.unwrap_err();
-    assert!(matches!(nobody, Error::NoRootUser), "{nobody}");
+    let no_root = first.set_root_password(&through, "early").await.unwrap_err();
+    assert!(matches!(no_root, Error::NoRootUser), "{no_root}");
     first.enable_auth(&through, "one").await.unwrap();
     first.enable_auth(&through, "one").await.unwrap();
     first.defragment(&member.target).await.unwrap();

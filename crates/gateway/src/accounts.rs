@@ -67,7 +67,7 @@ pub struct KeyPair {
 
 impl KeyPair {
     /// Of a request that is not signed. Its limits are those of its address.
-    pub(crate) fn of_nobody(source: IpAddr) -> Self {
+    pub(crate) fn anonymous(source: IpAddr) -> Self {
         Self {
             secret_id: "".into(),
             secret_key: SecretString::default(),
@@ -90,7 +90,7 @@ pub enum Rights {
     Refused(Refusal),
 }
 
-/// Where the gateway looks a SecretId up. A look-up is made for every request and must not wait.
+/// Where the gateway looks a SecretId up. A lookup is made for every request and must not wait.
 pub trait Credentials: Send + Sync + 'static {
     /// The key pair with this SecretId.
     fn find(&self, secret_id: &str) -> Option<Arc<KeyPair>>;

@@ -83,7 +83,7 @@ impl<'a> Record<'a> {
     }
 }
 
-/// The account whose log it belongs to. A login elsewhere has none, and is told to that of the role.
+/// The account whose log it belongs to. A login elsewhere has none, and is recorded in that of the role.
 fn owner(context: &Context, parameters: Option<&Value>) -> String {
     let role = parameters.and_then(|parameters| parameters["RoleArn"].as_str()).filter(|_| context.account.is_empty());
     let account = role.and_then(|role| role.strip_prefix("qcs::cam::uin/")?.split(':').next());

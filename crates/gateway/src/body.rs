@@ -66,7 +66,7 @@ impl Receiver {
         }
         let limit = if crate::common::claims_v3(parts) { limits::POST_V3_BYTES } else { limits::POST_V1_BYTES };
         let declared = body.size_hint().exact();
-        // A client that asked before sending a body that is too large is told without having to send it.
+        // A client that asked before sending a body that is too large is refused without having to send it.
         if let Some(bytes) = declared
             && bytes > limit as u64
             && parts.headers.contains_key("expect")

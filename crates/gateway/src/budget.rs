@@ -13,7 +13,7 @@ use std::{
 /// How long a body waits for others to be answered before it is refused: each that waits holds what has come of it.
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// How often it looks.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_EVERY: Duration = Duration::from_millis(10);
 
 /// What all bodies together may hold.
 #[derive(Debug)]
@@ -69,7 +69,7 @@ impl Share {
         let more = to.saturating_sub(self.bytes);
         let taken = async {
             while !self.budget.take(self.source, more) {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_EVERY).await;
             }
         };
         let is_taken = tokio::time::timeout(TIMEOUT, taken).await.is_ok();

@@ -18,7 +18,7 @@ pub(crate) struct CloudHost<'a> {
 impl<'a> CloudHost<'a> {
     /// `None` for any other host, of which nothing follows. `host` may have a scheme and a port, as some clients send it.
     pub(crate) fn read(host: &'a str) -> Option<Self> {
-        let host = host.split_once("://").map_or(host, |(_, host)| host);
+        let host = cetcd_signature::without_scheme(host);
         let host = host.split(':').next().unwrap_or_default();
         let name = host.strip_suffix(DOMAIN)?;
         let (service, place) = name.split_once('.').unwrap_or((name, ""));

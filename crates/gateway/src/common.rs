@@ -4,10 +4,23 @@ use std::borrow::Cow;
 
 use cetcd_api::{Error, Language, Product};
 use cetcd_signature::tc3;
-use http::header::{AUTHORIZATION, AsHeaderName, CONTENT_TYPE};
+use http::header::{AUTHORIZATION, AsHeaderName, CONTENT_TYPE, HeaderName, HeaderValue};
 use http::request::Parts;
 
 use crate::form::{self, Malformed, Pairs};
+
+// A name that is given as text is parsed at each lookup.
+static ACTION: HeaderName = HeaderName::from_static("x-tc-action");
+static LANGUAGE: HeaderName = HeaderName::from_static("x-tc-language");
+static REGION: HeaderName = HeaderName::from_static("x-tc-region");
+static TIMESTAMP: HeaderName = HeaderName::from_static("x-tc-timestamp");
+static TOKEN: HeaderName = HeaderName::from_static("x-tc-token");
+static VERSION: HeaderName = HeaderName::from_static("x-tc-version");
+
+/// The language that the headers ask for.
+pub(crate) fn language(parts: &Parts) -> Language {
+    Language::from_header(header(parts, &LANGUAGE))
+}
 
 /// What is particular to signature v1.
 #[derive(Debug)]
@@ -33,7 +46,9 @@ pub(crate) struct Common<'a> {
 
 /// A header's text; empty where there is none or it is no text.
 pub(crate) fn header(parts: &Parts, name: impl AsHeaderName) -> &str {
-    parts.headers.get(name).and_then(|value| value.to_str().ok()).unwrap_or_default()
+    // `to_str` goes byte by byte, and a header has no control characters anyway.
+    let bytes = parts.headers.get(name).map(HeaderValue::as_bytes).filter(|bytes| bytes.is_ascii());
+    bytes.and_then(|bytes| str::from_utf8(bytes).ok()).unwrap_or_default()
 }
 
 /// Whether the `Authorization` header alone says that this is signature v3, `SKIP` included, which only clients of
@@ -75,12 +90,8 @@ impl<'a> Common<'a> {
         Product::of_version(&self.version)
     }
 
-    /// Reads them, and sets `language` as soon as it is known, so that errors are already in it.
+    /// Reads them, and sets `language` as soon as a parameter names it, so that errors are already in it.
     pub(crate) fn read(parts: &'a Parts, body: &'a [u8], language: &mut Language) -> Result<Self, Error> {
-        let named = header(parts, "x-tc-language");
-        if !named.is_empty() {
-            *language = Language::from_header(named);
-        }
         if claims_v3(parts) {
             return Self::of_headers(parts);
         }
@@ -89,7 +100,7 @@ impl<'a> Common<'a> {
             _ if is_form(parts) => body,
             _ => b"",
         };
-        let has_action_header = parts.headers.contains_key("x-tc-action");
+        let has_action_header = parts.headers.contains_key(&ACTION);
         let pairs = match form::parse(text) {
             Ok(pairs) => pairs,
             // A v3 request without its Authorization may have any body; what it lacks is said first.
@@ -101,19 +112,19 @@ impl<'a> Common<'a> {
     }
 
     fn of_headers(parts: &'a Parts) -> Result<Self, Error> {
-        let required = |name: &str, key| match header(parts, key) {
+        let required = |name: &str, key: &HeaderName| match header(parts, key) {
             "" => Err(Error::missing_parameter(name)),
             value => Ok(value),
         };
-        let action = required("Action", "x-tc-action")?;
-        let version = required("Version", "x-tc-version")?;
-        let timestamp = required("Timestamp", "x-tc-timestamp")?;
-        required("Authorization", "authorization")?;
+        let action = required("Action", &ACTION)?;
+        let version = required("Version", &VERSION)?;
+        let timestamp = required("Timestamp", &TIMESTAMP)?;
+        required("Authorization", &AUTHORIZATION)?;
         Ok(Self {
             action: action.into(),
             version: version.into(),
-            region: header(parts, "x-tc-region").into(),
-            token: header(parts, "x-tc-token").into(),
+            region: header(parts, &REGION).into(),
+            token: header(parts, &TOKEN).into(),
             timestamp: number(timestamp, "Timestamp")?,
             v1: None,
         })

@@ -7,7 +7,7 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use cetcd_api::{Code, Error};
-use cetcd_store::{Entry, LeaseId, Range, Store, Txn, TxnOutcome, Watch};
+use cetcd_store::{Entry, LeaseId, Range, Selection, Store, Txn, TxnOutcome, Watch};
 
 tokio::task_local! {
     static UNDER_WAY: ();
@@ -39,6 +39,10 @@ impl RequestStore {
 
 #[async_trait]
 impl Store for RequestStore {
+    async fn select(&self, selections: &'static [Selection]) -> cetcd_store::Result<Range> {
+        self.0.select(selections).await
+    }
+
     async fn txn(&self, txn: Txn) -> cetcd_store::Result<TxnOutcome> {
         if !is_under_way() {
             return self.0.txn(txn).await;

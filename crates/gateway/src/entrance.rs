@@ -14,7 +14,7 @@ use ppp::{HeaderResult, PartialResult, v1, v2};
 use tokio::{io::AsyncReadExt, net::TcpStream, sync::Mutex};
 
 /// How often a connection that waits looks for a place, and for the rest of a proxy's header.
-const LOOK_EVERY: Duration = Duration::from_millis(10);
+const POLL_EVERY: Duration = Duration::from_millis(10);
 /// How long a proxy may take to name the client that it connects for: it sends that at once.
 const SAID_WITHIN: Duration = Duration::from_secs(5);
 /// The longest header of the PROXY protocol that is read, in bytes: addresses, and notes that are skipped.
@@ -58,7 +58,7 @@ impl Entrance {
             loop {
                 match self.places.take(source) {
                     Some(place) => return place,
-                    None => tokio::time::sleep(LOOK_EVERY).await,
+                    None => tokio::time::sleep(POLL_EVERY).await,
                 }
             }
         };
@@ -109,7 +109,7 @@ async fn announced(stream: &mut TcpStream) -> io::Result<Option<IpAddr>> {
         }
         let parsed = HeaderResult::parse(begun);
         if parsed.is_incomplete() && length < LONGEST {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_EVERY).await;
             continue;
         }
         let (bytes, source) = match parsed {
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_proxy_tells_whom_it_connects_for_in_either_version_of_its_protocol() {
+    async fn a_proxy_reports_whom_it_connects_for_in_either_version_of_its_protocol() {
         let request = b"GET / HTTP/1.1\r\n\r\n";
         let (client, server) = ("[2001:db8::7]:9".parse::<SocketAddr>().unwrap(), "[::1]:8379".parse().unwrap());
         let binary =

@@ -1,6 +1,5 @@
 //! The order of checks, from a request to its answer.
 
-use std::collections::HashMap;
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
@@ -73,7 +72,7 @@ pub(crate) struct Inner<S> {
     service: S,
     clock: Arc<dyn Clock>,
     keys: KeyCache,
-    regions: HashMap<String, Arc<str>>,
+    regions: Vec<Arc<str>>,
     no_region: Arc<str>,
     rates: Rates,
     replay: ReplayGuard,
@@ -125,7 +124,7 @@ impl<S: Dispatch> Gateway<S> {
                 credentials,
                 clock,
                 keys: KeyCache::default(),
-                regions: options.regions.iter().map(|region| (region.clone(), region.as_str().into())).collect(),
+                regions: options.regions.iter().map(|region| region.as_str().into()).collect(),
                 no_region: "".into(),
                 rates: Rates::new(options.requests_per_second, options.caps),
                 replay: ReplayGuard::default(),
@@ -148,7 +147,7 @@ impl<S: Dispatch> Gateway<S> {
 
     /// Lets `/sd/…` tell Prometheus instances their targets; before, none gets any. Counts for what is served
     /// from then on.
-    pub fn tell_targets_by(&self, discovery: Arc<dyn Discovery>) {
+    pub fn serve_discovery(&self, discovery: Arc<dyn Discovery>) {
         // The second call brings the same value.
         let _ = self.inner.discovery.set(discovery);
     }
@@ -187,7 +186,7 @@ impl<S: Dispatch> Gateway<S> {
         let _in_flight = Held::new(&self.inner.metrics.in_flight);
         let request_id = uuid::Builder::from_random_bytes(rand::random()).into_uuid();
         let mut trail = Trail {
-            language: Language::default(),
+            language: crate::common::language(parts),
             action: UNKNOWN_ACTION,
             region: None,
             pair: None,
@@ -248,8 +247,6 @@ impl<S: Dispatch> Gateway<S> {
         let inner = &self.inner;
         let now = inner.clock.now();
         let seconds = now.as_second();
-        let named = crate::common::header(parts, "x-tc-language");
-        trail.language = Language::from_header(named);
 
         // Where it comes from, method, then size.
         inner.rates.check_source(source_ip, seconds)?;
@@ -263,7 +260,7 @@ impl<S: Dispatch> Gateway<S> {
         let common = Common::read(parts, &body, &mut trail.language)?;
         let is_login = is_login(parts, &common);
         let pair = if is_login {
-            Arc::new(KeyPair::of_nobody(source_ip))
+            Arc::new(KeyPair::anonymous(source_ip))
         } else {
             let (domains, credentials) = (&inner.options.service_domains, &*inner.credentials);
             let pair = authenticate(parts, &body, &common, domains, credentials, &inner.keys, seconds)?;
@@ -315,14 +312,14 @@ impl<S: Dispatch> Gateway<S> {
         });
         let payload = Payload::read(parts, &body, common).await;
         if action.changes {
-            self.change(context, action, payload, once).await
+            Box::pin(self.change(context, action, payload, once)).await
         } else {
             self.read(&context, action, &payload?).await
         }
     }
 
     fn region(&self, action: &ActionInfo, named: &str) -> Result<Arc<str>, ApiError> {
-        match self.inner.regions.get(named) {
+        match self.inner.regions.iter().find(|region| ***region == *named) {
             Some(region) => Ok(Arc::clone(region)),
             // The document: a region sent to an action that needs none has no effect.
             None if !action.region_required => Ok(Arc::clone(&self.inner.no_region)),

@@ -93,7 +93,7 @@ pub fn private_networks() -> Vec<IpNet> {
 pub struct AuditOptions {
     /// The file written to; older ones get `.1`, `.2`, … after their name.
     pub path: PathBuf,
-    /// The size at which a file is put aside, in bytes.
+    /// The size at which a file is rotated, in bytes.
     pub max_bytes: u64,
     /// How many files there are at most, the one written to included.
     pub files: u32,

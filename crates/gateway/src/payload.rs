@@ -30,17 +30,17 @@ impl Payload {
         if parts.method == http::Method::GET {
             return read_form(parts.uri.query().unwrap_or_default().as_bytes());
         }
-        if is_form(parts) {
-            return read_form(body);
-        }
         let media_type = media_type(parts);
-        if media_type.eq_ignore_ascii_case("multipart/form-data") {
-            return read_multipart(header(parts, "content-type"), body.clone()).await;
-        }
         if media_type.eq_ignore_ascii_case("application/json") {
             // The official Ruby client sends `null` for a request without parameters.
             let is_null = body.trim_ascii() == b"null";
             return Ok(Self::Json(if is_null { Bytes::from_static(b"{}") } else { body.clone() }));
+        }
+        if is_form(parts) {
+            return read_form(body);
+        }
+        if media_type.eq_ignore_ascii_case("multipart/form-data") {
+            return Box::pin(read_multipart(header(parts, "content-type"), body.clone())).await;
         }
         Err(Error::new(
             Code::InvalidParameter,

@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use bytes::Bytes;
 use cetcd_endpoint::places::Place;
+use futures::{StreamExt, stream::FuturesUnordered};
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{Either, Full};
 use hyper::body::Incoming;
@@ -103,8 +104,8 @@ impl<S: Dispatch> Gateway<S> {
         Ok(())
     }
 
-    async fn route(&self, mut request: Request<Incoming>, router: Router, from: Sources, busy: UnderWay) -> Answer {
-        let Sources { source, own, is_hidden } = from;
+    async fn route(&self, mut request: Request<Incoming>, router: &Router, from: Sources, busy: UnderWay) -> Answer {
+        let Sources { source, own, is_proxy } = from;
         let path = &self.inner.options.path;
         if let Some(uri) = below(request.uri(), path) {
             *request.uri_mut() = uri;
@@ -114,6 +115,8 @@ impl<S: Dispatch> Gateway<S> {
             return refused(StatusCode::METHOD_NOT_ALLOWED).map(Either::Left);
         }
         if ops::is_ops(request.method(), request.uri().path()) {
+            // A proxy that is not trusted asks for another address.
+            let is_hidden = !is_proxy && request.headers().contains_key("x-forwarded-for");
             let seen = (!is_hidden).then_some(source);
             if !ops::is_open(request.uri().path(), seen, own, &self.inner.options.metrics_networks) {
                 return refused(StatusCode::NOT_FOUND).map(Either::Left);
@@ -121,7 +124,7 @@ impl<S: Dispatch> Gateway<S> {
             if request.method() == Method::POST && !self.may_ask(source) {
                 return refused(StatusCode::TOO_MANY_REQUESTS).map(Either::Left);
             }
-            let Ok(response) = router.oneshot(request).await;
+            let Ok(response) = Box::pin(router.clone().oneshot(request)).await;
             return response.map(Either::Right);
         }
         if let Some(streams) = self.inner.streams.get()
@@ -143,7 +146,10 @@ impl<S: Dispatch> Gateway<S> {
 
 /// The address without the path under which a proxy serves this service; `None` where it does not begin with that.
 fn below(uri: &Uri, path: &str) -> Option<Uri> {
-    let rest = uri.path().strip_prefix(path.trim_end_matches('/')).filter(|_| path != "/")?;
+    if path == "/" {
+        return None;
+    }
+    let rest = uri.path().strip_prefix(path.trim_end_matches('/'))?;
     if !rest.is_empty() && !rest.starts_with('/') {
         return None;
     }
@@ -172,8 +178,8 @@ struct Sources {
     source: IpAddr,
     /// Where it arrived.
     own: Option<IpAddr>,
-    /// A proxy that is not trusted asks for somebody else.
-    is_hidden: bool,
+    /// The connection is one of a trusted proxy.
+    is_proxy: bool,
 }
 
 struct Connection<S> {
@@ -194,7 +200,7 @@ impl<S: Dispatch> Connection<S> {
         // Answers are written whole; waiting for more would only delay them. Failing to set it costs speed alone.
         let _ = stream.set_nodelay(true);
         let own = stream.local_addr().ok().map(|address| address.ip().to_canonical());
-        let from = Sources { source, own, is_hidden: false };
+        let from = Sources { source, own, is_proxy: self.entrance.is_proxy(source) };
         let Some(acceptor) = acceptor else { return self.serve(stream, place, from).await };
         let timeout = self.gateway.inner.options.header_timeout;
         let handshake = tokio::select! {
@@ -216,6 +222,8 @@ impl<S: Dispatch> Connection<S> {
         let timeout = gateway.inner.options.header_timeout;
         let mut builder = Builder::new(TokioExecutor::new());
         builder.http1().timer(TokioTimer::new()).header_read_timeout(timeout).max_buf_size(HEADER_BYTES);
+        // Answers are small: one buffer costs the kernel less than a list of two.
+        builder.http1().writev(false);
         builder
             .http2()
             .timer(TokioTimer::new())
@@ -226,32 +234,24 @@ impl<S: Dispatch> Connection<S> {
             .max_header_list_size(u32::try_from(HEADER_BYTES).unwrap_or(u32::MAX));
         let activity = Arc::new(Activity::of(place));
         let seen = Arc::clone(&activity);
+        // Requests count their references here: a count that all connections share would move from core to core.
+        let shared = Arc::new((gateway, router));
         let service = service_fn(move |request| {
-            let (gateway, router, under_way) = (gateway.clone(), router.clone(), UnderWay::new(&seen));
-            let source = entrance.source(request.headers(), from.source);
-            let is_hidden = !entrance.is_proxy(from.source) && request.headers().contains_key("x-forwarded-for");
-            let from = Sources { source, own: from.own, is_hidden };
-            async move { Ok::<_, Infallible>(gateway.route(request, router, from, under_way).await) }
+            let (shared, under_way) = (Arc::clone(&shared), UnderWay::new(&seen));
+            let from = if from.is_proxy {
+                Sources { source: entrance.source(request.headers(), from.source), ..from }
+            } else {
+                from
+            };
+            async move { Ok::<_, Infallible>(shared.0.route(request, &shared.1, from, under_way).await) }
         });
         let connection = builder.serve_connection(TokioIo::new(stream), service).into_owned();
-        let mut connection = std::pin::pin!(watcher.watch(connection));
-        // hyper's own timeout starts once it knows the protocol, for which it would wait for ever.
-        let (mut longest, mut started) = (timeout, 0);
-        let result = loop {
-            tokio::select! {
-                result = &mut connection => break result,
-                () = activity.place.given_away() => {
-                    tracing::debug!(%peer, "the connection gives way to another, since it has no request under way");
-                    return;
-                }
-                () = tokio::time::sleep(longest) => {
-                    if activity.is_idle_since(started) {
-                        tracing::debug!(%peer, "the connection was idle for too long");
-                        return;
-                    }
-                    (longest, started) = (IDLE, activity.requests().begun);
-                }
-            }
+        // In a set it is polled only when it is woken itself, and not for each request.
+        let mut over = FuturesUnordered::from_iter([activity.over(timeout)]);
+        let result = tokio::select! {
+            biased;
+            result = watcher.watch(connection) => result,
+            why = over.next() => return tracing::debug!(%peer, why, "the connection is closed"),
         };
         if let Err(error) = result {
             tracing::debug!(%error, %peer, "the connection failed");
@@ -281,6 +281,19 @@ impl Activity {
         self.requests.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// Ready once the connection is to be closed, with the reason. Its first request has to begin within `first`: hyper's own
+    /// timeout starts once it knows the protocol, for which it would wait for ever.
+    async fn over(&self, first: Duration) -> &'static str {
+        let (mut longest, mut begun) = (first, 0);
+        while tokio::time::timeout(longest, self.place.given_away()).await.is_err() {
+            if self.is_idle_since(begun) {
+                return "it was idle for too long";
+            }
+            (longest, begun) = (IDLE, self.requests().begun);
+        }
+        "it gives way to another, since it has no request under way"
+    }
+
     /// Whether no request began after the first `begun`, and all have ended.
     fn is_idle_since(&self, begun: u64) -> bool {
         let requests = self.requests();
@@ -288,7 +301,7 @@ impl Activity {
     }
 }
 
-/// A request that has begun and not ended; one that is given up ends too. While there is one, the connection keeps its
+/// A request that has begun and not ended; one that is abandoned ends too. While there is one, the connection keeps its
 /// place.
 struct UnderWay(Arc<Activity>);
 

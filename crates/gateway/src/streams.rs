@@ -2,7 +2,7 @@
 //!
 //! A stream is opened by a ticket that the API gave to a signed request, once and soon after; so no key is in a URL,
 //! and no answer of the API is a stream. It is bounded in number and age, and nothing queues up for it: one that falls
-//! behind what the view keeps is told to look at everything again.
+//! behind what the view keeps is asked to read everything again.
 
 use std::any::Any;
 use std::collections::{BTreeSet, HashMap};

@@ -133,8 +133,8 @@ mod tests {
     fn a_process_of_another_user_is_a_stranger_whatever_it_runs() {
         let dir = tempfile::tempdir().unwrap();
         let data = format!("--data-dir={}/data", dir.path().display());
-        let nobody = Marked { user: Some(65_534), ..marked(dir.path(), &["/v/etcd", "etcd", &data]) };
-        assert!(nobody.stranger(dir.path(), "etcd").unwrap().contains("65534"));
+        let foreign = Marked { user: Some(65_534), ..marked(dir.path(), &["/v/etcd", "etcd", &data]) };
+        assert!(foreign.stranger(dir.path(), "etcd").unwrap().contains("65534"));
     }
 
     #[cfg(target_os = "linux")]

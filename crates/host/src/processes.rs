@@ -143,7 +143,7 @@ mod linux {
     }
 
     /// Whether the process accepts TCP connections at any port. The system tells its sockets piece by piece: one that is
-    /// there can be missing from a single look.
+    /// there can be missing from a single observation.
     pub fn listens(pid: i32) -> io::Result<bool> {
         let process = PathBuf::from(format!("/proc/{pid}"));
         let files = fs::read_dir(process.join("fd"))?.flatten().filter_map(|file| fs::read_link(file.path()).ok());
@@ -221,9 +221,9 @@ mod linux {
         }
 
         #[test]
-        fn who_is_just_becoming_another_program_is_not_overlooked() {
+        fn a_process_that_is_just_becoming_another_program_is_not_overlooked() {
             let dir = std::env::temp_dir().join(format!("cetcd-marked-{}", std::process::id()));
-            for turn in 0..200 {
+            for round in 0..200 {
                 // A shell that becomes another, and that one a third: each has a moment without an environment.
                 let mut child = std::process::Command::new("/bin/sh")
                     .args(["-c", "exec /bin/sh -c 'exec sleep 30'"])
@@ -233,7 +233,7 @@ mod linux {
                 let found = marked(MARKER).unwrap().iter().any(|marked| marked.dir == dir);
                 child.kill().unwrap();
                 child.wait().unwrap();
-                assert!(found, "overlooked in turn {turn}");
+                assert!(found, "overlooked in round {round}");
             }
         }
 

@@ -21,7 +21,7 @@ pub struct Facts<'a> {
     pub region: &'a str,
 }
 
-/// Who somebody is by an identity provider's token.
+/// Who someone is by an identity provider's token.
 #[derive(Debug, Clone, Copy)]
 pub struct Login<'a> {
     /// The provider, as the settings name it.
@@ -39,7 +39,7 @@ pub struct Login<'a> {
 pub(crate) enum Subject {
     /// The request alone.
     Request,
-    /// The request, and who somebody is by a login elsewhere.
+    /// The request, and who someone is by a login elsewhere.
     Login,
 }
 
@@ -192,7 +192,7 @@ impl Condition {
                 Order::GreaterOrEqual => facts.now >= *time,
             }),
             Test::Region(comparison, wanted) => comparison.fits(wanted, facts.region),
-            // Of somebody without a login nothing is true, and nothing is false either.
+            // Of someone without a login nothing is true, and nothing is false either.
             Test::Login(claim, comparison, wanted) => {
                 let Some(login) = login else { return false };
                 match *claim {

@@ -6,7 +6,7 @@ use serde_json::json;
 /// The ID of the preset that allows everything.
 pub const ADMINISTRATOR: u64 = 1;
 
-/// A policy that nobody wrote and nobody can change.
+/// A policy that no one wrote and no one can change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Preset {
     /// Its ID, the same in every account.

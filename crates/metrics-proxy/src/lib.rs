@@ -36,7 +36,7 @@ pub struct Options {
     pub members: PathBuf,
     /// Connections at a time; more wait.
     pub max_connections: usize,
-    /// How often it is looked whether its certificates are others.
+    /// How often it is checked whether its certificates are others.
     pub refresh: Duration,
 }
 

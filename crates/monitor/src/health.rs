@@ -13,7 +13,7 @@ use jiff::{SignedDuration, Timestamp};
 use crate::{Monitor, judge};
 
 impl Monitor {
-    /// Every condition of the instance at `now`. Before the controller's first look nothing is known.
+    /// Every condition of the instance at `now`. Before the controller's first observation nothing is known.
     pub fn all_conditions(&self, instance: &Instance, now: Timestamp) -> Vec<Condition> {
         let (id, view) = (&instance.id, self.view());
         let status = view.status(id);
@@ -27,7 +27,7 @@ impl Monitor {
         }
         let by = wanted_by(instance).and_then(PrometheusId::parse).and_then(|id| view.prometheus_status(&id));
         conditions.extend(prometheus::condition(instance, by.as_deref()));
-        // The age of a backup needs no look: it follows from records and the time.
+        // The age of a backup needs no observation: it follows from records and the time.
         if status.is_some_and(|status| status.observed_generation > 0) {
             let (policies, snapshots) = (view.policies_of(id), view.snapshots_of(id));
             conditions.extend(backup::health::conditions(instance, &policies, &snapshots, now));
@@ -37,7 +37,7 @@ impl Monitor {
 
     /// Whether members were watched for so long that a condition of `kind` that holds really does: soon after a start
     /// it holds for want of knowledge.
-    pub fn may_tell_that_it_holds(&self, id: &InstanceId, kind: ConditionKind, now: Timestamp) -> bool {
+    pub fn may_report_that_it_holds(&self, id: &InstanceId, kind: ConditionKind, now: Timestamp) -> bool {
         let seconds = judge::needs(kind);
         seconds == 0
             || self.watched_since(id).is_some_and(|since| is_over(since, SignedDuration::from_secs(seconds), now))

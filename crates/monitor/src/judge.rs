@@ -143,8 +143,8 @@ mod tests {
     fn recorded(texts: impl Iterator<Item = String>) -> (History, Timestamp) {
         let mut history = History::default();
         let mut now = at(0);
-        for (turn, text) in (0..).zip(texts) {
-            now = at(turn * 10);
+        for (scrape_all, text) in (0..).zip(texts) {
+            now = at(scrape_all * 10);
             history.add(now, Reading::parse(&text), 720);
         }
         (history, now)
@@ -156,16 +156,17 @@ mod tests {
         conditions.iter().filter(|condition| !condition.holds).map(|condition| condition.kind).collect()
     }
 
-    fn latency(family: &str, bound: &str, turns: usize) -> impl Iterator<Item = String> {
-        let lines = move |turn: usize, bounds: [&str; 3]| -> String {
-            let line = |le: &str| format!("{family}_bucket{{le=\"{le}\"}} {}\n", if le < bound { 0 } else { turn * 9 });
+    fn latency(family: &str, bound: &str, rounds: usize) -> impl Iterator<Item = String> {
+        let lines = move |scrape_all: usize, bounds: [&str; 3]| -> String {
+            let line =
+                |le: &str| format!("{family}_bucket{{le=\"{le}\"}} {}\n", if le < bound { 0 } else { scrape_all * 9 });
             bounds.map(line).concat()
         };
-        (0..turns).map(move |turn| lines(turn, ["0.1", "0.8", "~Inf"]).replace("~Inf", "+Inf"))
+        (0..rounds).map(move |scrape_all| lines(scrape_all, ["0.1", "0.8", "~Inf"]).replace("~Inf", "+Inf"))
     }
 
     #[test]
-    fn a_slow_disk_is_said_after_minutes_and_taken_back() {
+    fn a_slow_disk_is_said_after_minutes_and_reverted() {
         let (quick, slow) = ("0.1", "0.8");
         for family in ["etcd_disk_wal_fsync_duration_seconds", "etcd_disk_backend_commit_duration_seconds"] {
             let mut conditions = Vec::new();
@@ -179,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn far_peers_are_said_and_taken_back() {
+    fn far_peers_are_said_and_reverted() {
         let (family, mut conditions) = ("etcd_network_peer_round_trip_time_seconds", Vec::new());
         let (history, now) = recorded(latency(family, "0.8", 40));
         assert_eq!(said(&history, now, &mut conditions), [ConditionKind::PeersNear]);
@@ -189,7 +190,7 @@ mod tests {
 
     #[test]
     fn a_leader_that_changes_often_is_said_until_it_has_stayed() {
-        let changes = |turn: usize| format!("etcd_server_leader_changes_seen_total {}\n", turn.min(5));
+        let changes = |scrape_all: usize| format!("etcd_server_leader_changes_seen_total {}\n", scrape_all.min(5));
         let mut conditions = Vec::new();
         let (history, now) = recorded((0..7).map(changes));
         assert_eq!(said(&history, now, &mut conditions), [ConditionKind::LeaderStable]);
@@ -199,7 +200,8 @@ mod tests {
 
     #[test]
     fn changes_of_the_leader_that_were_planned_are_not_counted() {
-        let (history, now) = recorded((0..7).map(|turn| format!("etcd_server_leader_changes_seen_total {turn}\n")));
+        let (history, now) =
+            recorded((0..7).map(|scrape_all| format!("etcd_server_leader_changes_seen_total {scrape_all}\n")));
         let (member, mut conditions) = (member(), Vec::new());
         judge([(&member, Some(&history))].into_iter(), at(0), None, (ROUND, now), &mut conditions);
         judge([(&member, Some(&history))].into_iter(), at(0), Some(now), (ROUND, now), &mut conditions);

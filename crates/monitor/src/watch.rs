@@ -114,22 +114,22 @@ impl Monitor {
 
     /// Watches until cancelled.
     pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
-        let mut turns = tokio::time::interval(self.options.every);
-        turns.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        let mut rounds = tokio::time::interval(self.options.every);
+        rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
         loop {
             tokio::select! {
                 () = cancel.cancelled() => return,
-                _ = turns.tick() => {}
+                _ = rounds.tick() => {}
             }
             tokio::select! {
                 () = cancel.cancelled() => return,
-                () = self.turn() => {}
+                () = self.scrape_all() => {}
             }
         }
     }
 
     /// Reads every member once.
-    pub async fn turn(&self) {
+    pub async fn scrape_all(&self) {
         let instances = self.view.instance_ids().into_iter().filter_map(|id| {
             let instance = self.view.instance(&id)?.value;
             let status = self.view.status(&id)?;

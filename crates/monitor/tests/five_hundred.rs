@@ -258,7 +258,7 @@ async fn watching_five_hundred_instances_costs_little() {
     let round = async || {
         clock.0.fetch_add(1, Ordering::Relaxed);
         let began = processor_seconds();
-        monitor.turn().await;
+        monitor.scrape_all().await;
         processor_seconds() - began
     };
     for _ in 0..KEPT {

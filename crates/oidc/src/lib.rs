@@ -1,4 +1,4 @@
-//! Tokens of identity providers: who somebody is by a login elsewhere, such as GitHub Actions, GitLab, a Kubernetes service
+//! Tokens of identity providers: who someone is by a login elsewhere, such as GitHub Actions, GitLab, a Kubernetes service
 //! account or a company's own.
 //!
 //! A provider is known by its issuer, a URL, at which it publishes its keys (OpenID Connect Discovery). They are fetched
@@ -241,7 +241,7 @@ enum Audience {
     Several(Vec<String>),
 }
 
-/// Whether nobody between can change what a URL answers: https, or http on this machine.
+/// Whether no one between can change what a URL answers: https, or http on this machine.
 pub fn is_private(url: &str) -> bool {
     let Some(rest) = url.strip_prefix("http://") else { return url.starts_with("https://") };
     let host = rest.split(['/', '?', '#']).next().unwrap_or_default();

@@ -239,7 +239,7 @@ fn an_authority_that_was_extended_is_the_same_to_what_it_issued_and_issues() {
 }
 
 #[test]
-fn who_trusts_only_the_former_authority_verifies_what_the_next_issues_where_the_former_vouches_for_it() {
+fn a_client_that_trusts_only_the_former_authority_verifies_what_the_next_issues_where_the_former_vouches_for_it() {
     let (former, next) = (authority(), Authority::create("etcd-abcd1234 2", now(), CA_LIFE).unwrap());
     let leaf = next.issue_server(&request()).unwrap().cert_pem;
     assert!(as_server(&former, &leaf, "localhost", now()).is_err());

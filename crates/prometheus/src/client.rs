@@ -108,7 +108,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn targets_are_told_apart_by_instance_and_strangers_are_left_out() {
+    fn targets_are_distinguished_by_instance_and_strangers_are_left_out() {
         let answer = r#"{"status":"success","data":{"activeTargets":[
             {"labels":{"instance":"etcd-aaaaaaaa","member":"etcd-aaaaaaaa-etcd-0"},"health":"up","lastError":""},
             {"labels":{"instance":"etcd-aaaaaaaa","member":"etcd-aaaaaaaa-etcd-1"},"health":"down","lastError":"refused"},

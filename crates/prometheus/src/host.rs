@@ -18,7 +18,7 @@ use serde_json::{Value, json};
 use tokio::sync::watch;
 
 use crate::{
-    Error, Look, Ours, Proxy, Result, USER, Wanted, Watchers,
+    Error, Observation, Ours, Proxy, Result, USER, Wanted, Watchers,
     client::Client,
     config::{self, arguments},
     grafana, proxy,
@@ -167,25 +167,27 @@ impl Watchers for ProcessWatchers {
         self.ensure_elsewhere(wanted, external).await
     }
 
-    async fn look(&self, id: &PrometheusId, ours: Option<&Ours>) -> Look {
+    async fn observe(&self, id: &PrometheusId, ours: Option<&Ours>) -> Observation {
         let (client, dir) = match (ours, self.options.external.get(id)) {
             (Some(ours), _) => {
                 let url = format!("http://{}", ours.listen);
                 (Client::new(&url, Some((USER, &ours.password))), self.services.dir(id.as_str()).join("config"))
             }
             (None, Some(external)) => (client_of(external), external.jobs_dir.clone()),
-            (None, None) => return Look { problem: Some("it is not in the settings".to_owned()), ..Look::default() },
+            (None, None) => {
+                return Observation { problem: Some("it is not in the settings".to_owned()), ..Observation::default() };
+            }
         };
         let jobs = blocking(move || Ok(config::jobs_in(&dir))).await.unwrap_or_default();
         if ours.is_some()
             && let Some(why) = self.ended(id).await
         {
-            return Look { problem: Some(why), jobs, ..Look::default() };
+            return Observation { problem: Some(why), jobs, ..Observation::default() };
         }
         let asked = blocking(move || client.ready().and_then(|()| client.targets())).await;
         match asked {
-            Ok(targets) => Look { problem: None, jobs, targets },
-            Err(error) => Look { problem: Some(error.to_string()), jobs, ..Look::default() },
+            Ok(targets) => Observation { problem: None, jobs, targets },
+            Err(error) => Observation { problem: Some(error.to_string()), jobs, ..Observation::default() },
         }
     }
 

@@ -45,7 +45,7 @@ pub trait Watchers: Send + Sync + 'static {
     async fn ensure(&self, wanted: &Wanted) -> Result<bool>;
 
     /// Looks at a Prometheus; `ours` says how to be let in where it is ours.
-    async fn look(&self, id: &PrometheusId, ours: Option<&Ours>) -> Look;
+    async fn observe(&self, id: &PrometheusId, ours: Option<&Ours>) -> Observation;
 
     /// Ends a Prometheus of ours, and removes all that it kept.
     async fn remove(&self, id: &PrometheusId) -> Result<()>;
@@ -66,7 +66,7 @@ pub trait Watchers: Send + Sync + 'static {
     /// Whether new ones can be run here.
     fn can_run(&self) -> bool;
 
-    /// A counter that moves when a process of one of them ended: the sign to look again.
+    /// A counter that moves when a process of one of them ended: the sign to observe again.
     fn changes(&self) -> watch::Receiver<u64>;
 }
 
@@ -118,9 +118,9 @@ pub struct JobTls {
     pub client: KeyPair,
 }
 
-/// One look at a Prometheus.
+/// One observation of a Prometheus.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Look {
+pub struct Observation {
     /// Why it does not serve, where it does not.
     pub problem: Option<String>,
     /// The instances that its configuration names.
@@ -129,8 +129,8 @@ pub struct Look {
     pub targets: BTreeMap<InstanceId, Vec<Target>>,
 }
 
-impl Look {
-    /// How many members of an instance it was told of, how many it reads, and why it does not read the first that it
+impl Observation {
+    /// How many members of an instance it was given, how many it reads, and why it does not read the first that it
     /// does not.
     pub fn counts(targets: &[Target]) -> (u32, u32, String) {
         let number = |n: usize| u32::try_from(n).unwrap_or(u32::MAX);

@@ -78,7 +78,7 @@ pub struct EndpointSpec {
     pub public: Option<PublicRoute>,
 }
 
-/// One look at an endpoint.
+/// One observation of an endpoint.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct EndpointView {
     /// Where it listens.
@@ -93,7 +93,7 @@ pub struct EndpointView {
     pub backends: Vec<SocketAddr>,
     /// Members that are no backends any more and still have clients.
     pub draining: Vec<SocketAddr>,
-    /// The public address that it was told of, or that is still open.
+    /// The public address that it was given, or that is still open.
     pub public: Option<ObservedPublic>,
     /// The last revocation for which it ended all connections from before; absent where its process does not tell.
     pub revocations: Option<u64>,

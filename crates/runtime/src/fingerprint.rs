@@ -57,7 +57,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewed_certificate_is_told_from_another_key() {
+    fn a_renewed_certificate_is_distinguished_from_another_key() {
         let wanted = print(pair("s2", "k"), pair("p", "q"), b"r");
         let on_disk = |server: KeyPair, revoked: &[u8]| print(server, pair("p", "q"), revoked).compare(&wanted);
         assert_eq!(on_disk(pair("s2", "k"), b"r"), OnDisk::Same);

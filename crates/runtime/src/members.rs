@@ -126,7 +126,7 @@ pub struct NewData {
     pub token: String,
 }
 
-/// One look at the members of an instance.
+/// One observation of the members of an instance.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct MembersView {
     /// Every member of which anything is left, by ordinal.
@@ -137,7 +137,7 @@ pub struct MembersView {
     pub quarantine: QuarantineFolder,
 }
 
-/// One look at a member's process.
+/// One observation of a member's process.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberView {
     /// Its number.
@@ -155,7 +155,8 @@ pub struct MemberView {
     /// Why something else of it could not be read: what follows from that is not known either.
     pub doubt: Option<Doubt>,
     /// What its files present and refuse; `None` where they cannot be read whole.
-    pub shows: Option<Fingerprint>,
+    #[serde(rename = "shows")]
+    pub presents: Option<Fingerprint>,
     /// When all certificates in them hold; `None` where that cannot be read.
     pub shown: Option<Validity>,
     /// When any of the CAs that it was last started with holds; `None` where that cannot be read.

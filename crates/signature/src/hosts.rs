@@ -34,7 +34,7 @@ impl<'a> Hosts<'a> {
     /// Every distinct candidate, most likely first.
     pub fn candidates(&self) -> impl Iterator<Item = Cow<'a, str>> + use<'a> {
         let raw = self.raw;
-        let bare = raw.split_once("://").map_or(raw, |(_, rest)| rest);
+        let bare = without_scheme(raw);
         let portless = without_port(bare);
         let received = std::iter::once(raw).chain((bare != raw).then_some(bare));
         let received = received.chain((portless != bare).then_some(portless));
@@ -46,7 +46,7 @@ impl<'a> Hosts<'a> {
 
     /// Whether the request came for a name that is none of the service's own: a proxy may have changed what was signed.
     pub fn is_unknown_name(&self) -> bool {
-        let bare = self.raw.split_once("://").map_or(self.raw, |(_, rest)| rest);
+        let bare = without_scheme(self.raw);
         let name = without_port(bare);
         let is_address = name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
         let is_own = self.domains.iter().any(|domain| domain == name || domain == bare);
@@ -58,6 +58,11 @@ impl<'a> Hosts<'a> {
     pub fn allow_service(&self, service: &str, own: &str) -> bool {
         !service.is_empty() && (service == own || self.candidates().any(|host| host.split('.').next() == Some(service)))
     }
+}
+
+/// `host` without the `scheme://` that some clients put before it.
+pub fn without_scheme(host: &str) -> &str {
+    host.split_once(':').and_then(|(_, rest)| rest.strip_prefix("//")).unwrap_or(host)
 }
 
 /// `host` without a decimal `:port`; an IPv6 address keeps its brackets and its colons.

@@ -2,7 +2,7 @@
 //!
 //! Nothing here reads a clock, a socket or a store: the time, the secret and the request are passed in, so that
 //! every outcome can be replayed. The gateway asks in this order: [`check_time`], the scope
-//! ([`tc3::Authorization::check_scope`]), the secret (its own look-up), the signature ([`tc3::verify`] or
+//! ([`tc3::Authorization::check_scope`]), the secret (its own lookup), the signature ([`tc3::verify`] or
 //! [`v1::verify`]); each failure is a case of [`Error`] that maps to one public error code.
 //!
 //! Clients differ in what they sign as the host and as the service; [`Hosts`] lists what is accepted. Signatures are
@@ -15,7 +15,7 @@ pub mod tc3;
 pub mod v1;
 
 pub use error::Error;
-pub use hosts::Hosts;
+pub use hosts::{Hosts, without_scheme};
 pub use key::KeyCache;
 
 /// How far a request's timestamp may lie from the server's clock, in seconds, either way.

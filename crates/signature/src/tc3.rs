@@ -279,7 +279,7 @@ fn canonical_hash<H: Headers>(
 /// The signature over the string to sign, as 64 hexadecimal digits.
 fn signature(key: &[u8], timestamp: i64, date: &str, service: &str, canonical: &HexHash) -> HexHash {
     let mac = hmac_sha256(key)
-        .chain_update(format!("{ALGORITHM}\n{timestamp}\n{date}/{service}/tc3_request\n"))
+        .chain_update([ALGORITHM, "\n", &timestamp.to_string(), "\n", date, "/", service, "/tc3_request\n"].concat())
         .chain_update(canonical)
         .finalize();
     hex_of(&mac.into_bytes())

@@ -173,9 +173,9 @@ impl Audit {
 
     /// A recovery begins where no member serves, and by itself only where none could again; with the best of them.
     fn check_recovery(&mut self, id: &InstanceId, status: &Status, ordinal: u32, host: &Host, now: i64) {
-        let seen = host.faulted.get(id) <= host.looked.get(id);
+        let seen = host.faulted.get(id) <= host.last_observed.get(id);
         let asked = self.instances.get(id).is_some_and(|i| i.spec.recovery_asked > status.observed_generation);
-        if seen && host.served_at_look.contains(id) {
+        if seen && host.served_when_observed.contains(id) {
             self.violation(format!("{id} goes on by force though it serves"));
         }
         // The only member that ever had a vote holds all there is: it may go on without those that a person added.
@@ -253,7 +253,7 @@ impl Audit {
             let good = self.snapshots.values().filter(|snapshot| snapshot.instance == id && snapshot.is_good());
             good.max_by_key(|snapshot| (snapshot.taken_at(), &snapshot.name))
         };
-        if host.keeper_looks && next.deleting && newest().is_some_and(|newest| newest.name == name) {
+        if host.backups_observe && next.deleting && newest().is_some_and(|newest| newest.name == name) {
             self.violation(format!(
                 "the newest good snapshot of {id}, {name}, is given up though nobody asked for that"
             ));

@@ -187,14 +187,14 @@ impl Host {
 
     /// A voter whose data a recovery could go on with, and holds more than member `ordinal`, though that could be seen.
     pub fn better_survivor(&self, id: &InstanceId, ordinal: u32, now: i64) -> Option<u32> {
-        if self.faulted.get(id) > self.looked.get(id) {
+        if self.faulted.get(id) > self.last_observed.get(id) {
             return None;
         }
-        // What was never acknowledged need not be kept, and is not told.
+        // What was never acknowledged need not be kept, and is not reported.
         let acknowledged = self.clusters.get(id).map_or(0, |cluster| cluster.acknowledged);
         let holds = |data: Data| data.index.min(acknowledged);
         let index = self.members.get(&(id.clone(), ordinal)).and_then(|member| member.data).map_or(0, holds);
-        // What came up since the look could not be seen in it.
+        // What came up since the observation could not be seen in it.
         let all = self.running_voters(id, now - 1000).into_iter();
         let mut sound = all.filter(|(other, _)| self.members[&(id.clone(), *other)].has_data());
         sound.find(|(_, held)| holds(*held) > index).map(|(other, _)| other)
@@ -215,7 +215,7 @@ impl Host {
         let voters = cluster.voters();
         if cluster.leader.is_some_and(|leader| !up.contains_key(&leader)) {
             cluster.leader = None;
-            // The others wait before they stand: longer or shorter, told by what cannot be foreseen.
+            // The others wait before they stand: longer or shorter, decided by what cannot be foreseen.
             cluster.elect_at =
                 now + 50 + i64::try_from((cluster.acknowledged * 37 + cluster.next_id) % 300).unwrap_or(0);
         }
@@ -452,9 +452,9 @@ impl Host {
     /// Notes a violation where `wrong`, unless something happened to the instance since it was last observed: what
     /// could not have been seen is no mistake.
     pub fn own_disruption(&mut self, id: &InstanceId, wrong: bool, what: &str) {
-        let looked = self.looked.get(id).copied().unwrap_or_default();
+        let last_observed = self.last_observed.get(id).copied().unwrap_or_default();
         let faulted = self.faulted.get(id).copied().unwrap_or_default();
-        if wrong && faulted < looked {
+        if wrong && faulted < last_observed {
             self.violations.push(format!("{id}: {what}"));
         }
     }
@@ -465,20 +465,20 @@ impl Host {
         self.faulted.insert(id.clone(), self.ticks);
     }
 
-    /// The instance is looked at. What a keeper of backups sees, the reconciler does not know.
-    pub fn look(&mut self, id: &InstanceId, now: i64) {
-        if self.keeper_looks {
+    /// The instance is observed. What a controller of backups sees, the reconciler does not know.
+    pub fn observe(&mut self, id: &InstanceId, now: i64) {
+        if self.backups_observe {
             return;
         }
         self.ticks += 1;
         if self.serving_cluster(id, now).is_some() {
-            self.served_at_look.insert(id.clone());
+            self.served_when_observed.insert(id.clone());
         } else {
-            self.served_at_look.remove(id);
+            self.served_when_observed.remove(id);
         }
         let ordinals = self.of(id).map(|(ordinal, _)| ordinal);
         let serving = ordinals.filter(|ordinal| self.serves(id, *ordinal, now).is_some()).collect();
-        self.serving_at_look.insert(id.clone(), serving);
-        self.looked.insert(id.clone(), self.ticks);
+        self.serving_when_observed.insert(id.clone(), serving);
+        self.last_observed.insert(id.clone(), self.ticks);
     }
 }

@@ -40,7 +40,7 @@ pub enum Fault {
     /// Whether data is there cannot be read.
     DataUnreadable,
     /// What is observed of data is what was so one observation before.
-    LookTorn,
+    ObservationTorn,
     /// The clock is set, forward or back.
     ClockSet,
     /// Another process holds the lock of the store, so that it takes no change.
@@ -83,7 +83,7 @@ pub(crate) const FAULTS: [(Fault, u64); 37] = [
     (Fault::LossClaimed, 40),
     (Fault::LossFlickers, 30),
     (Fault::DataUnreadable, 30),
-    (Fault::LookTorn, 40),
+    (Fault::ObservationTorn, 40),
     (Fault::ClockSet, 20),
     (Fault::StoreLocked, 20),
     (Fault::StoreAway, 20),

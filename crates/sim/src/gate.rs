@@ -165,15 +165,15 @@ impl Sim {
 
     /// Lets others go first, now and then; for ever, where the control plane is dead.
     async fn pause(&self) {
-        let mut turns = self.state().draw_pause();
+        let mut polls = self.state().draw_pause();
         poll_fn(|context| {
             if self.state().gate.crashed {
                 return Poll::Pending;
             }
-            if turns == 0 {
+            if polls == 0 {
                 return Poll::Ready(());
             }
-            turns -= 1;
+            polls -= 1;
             context.waker().wake_by_ref();
             Poll::Pending
         })

@@ -42,15 +42,15 @@ pub(crate) struct Host {
     /// What formed clusters agreed on, by instance.
     pub clusters: BTreeMap<InstanceId, Cluster>,
     /// The observer now is a backup controller.
-    pub keeper_looks: bool,
-    /// Counts looks and faults.
+    pub backups_observe: bool,
+    /// Counts observations and faults.
     pub ticks: u64,
     /// When an instance was last looked at.
-    pub looked: BTreeMap<InstanceId, u64>,
+    pub last_observed: BTreeMap<InstanceId, u64>,
     /// Those that served when they were.
-    pub served_at_look: BTreeSet<InstanceId>,
+    pub served_when_observed: BTreeSet<InstanceId>,
     /// Which of its members did.
-    pub serving_at_look: BTreeMap<InstanceId, BTreeSet<u32>>,
+    pub serving_when_observed: BTreeMap<InstanceId, BTreeSet<u32>>,
     /// When something last happened to it.
     pub faulted: BTreeMap<InstanceId, u64>,
     /// Members whose files cannot be written: no start gets as far as a process.
@@ -79,7 +79,7 @@ pub(crate) struct Route {
 }
 
 impl Route {
-    /// What the endpoint was told last, and not what became of it.
+    /// What the endpoint was given last, and not what became of it.
     pub fn settings(&self) -> String {
         format!("listen: {}, backends: {:?}, public: {:?}", self.listen, self.backends, self.public)
     }
@@ -300,7 +300,7 @@ impl Host {
             self.violations.push(format!("{name} is started as new although a cluster ID is recorded"));
         }
         if let (Some(data), Some(cluster)) = (data, self.clusters.get(&spec.instance)) {
-            let removed = cluster.removed.contains(&data.id) && self.served_at_look.contains(&spec.instance);
+            let removed = cluster.removed.contains(&data.id) && self.served_when_observed.contains(&spec.instance);
             self.own_disruption(
                 &spec.instance,
                 removed,
@@ -325,7 +325,7 @@ impl Host {
         }
     }
 
-    /// A restore makes another cluster in the place of the one before: what that had acknowledged is given up with it,
+    /// A restore makes another cluster in the place of the one before: what that had acknowledged is abandoned with it,
     /// and so are its members. Clients have seen revisions up to `seen`, of it or of the instance that it is made of.
     pub fn found_anew(&mut self, instance: &InstanceId, cluster: u64, founders: &[Founder], index: u64, seen: u64) {
         self.quiet_until = 0;

@@ -51,7 +51,7 @@ impl State {
     }
 
     /// Whether the data of a member is there, as an observation reports it.
-    pub fn look_at_data(&mut self, instance: &InstanceId, ordinal: u32) -> Presence {
+    pub fn observe_data(&mut self, instance: &InstanceId, ordinal: u32) -> Presence {
         let key = (instance.clone(), ordinal);
         let is_there = self.host.members.get(&key).is_some_and(crate::host::Member::has_data);
         let is_there = is_there || self.flaw == Flaw::HidesLoss;
@@ -66,7 +66,7 @@ impl State {
                 let path = PathBuf::from(instance.member_name(ordinal));
                 Presence::Unknown(Doubt::Unreadable { path, error: "Permission denied (os error 13)".to_owned() })
             }
-            Fault::LookTorn => Presence::known(before),
+            Fault::ObservationTorn => Presence::known(before),
             Fault::LossFlickers if rng.chance(500) => Presence::known(is_there),
             _ => Presence::Absent,
         };
@@ -76,7 +76,7 @@ impl State {
         }
         // What was true when it was reported last counts too: only together are they taken for a loss.
         let is_claim = reported.is_absent() && lie.fault != Fault::DataUnreadable;
-        let in_a_row = &mut lie.in_a_row[usize::from(host.keeper_looks)];
+        let in_a_row = &mut lie.in_a_row[usize::from(host.backups_observe)];
         *in_a_row = if is_claim { in_a_row.saturating_add(1) } else { 0 };
         if *in_a_row > MOST_IN_A_ROW && is_there {
             *in_a_row = 0;

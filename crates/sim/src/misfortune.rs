@@ -110,7 +110,7 @@ impl State {
             Fault::KeysDiffer => self.corrupt_one(),
             Fault::DiskReadOnly => self.break_one_disk(),
             Fault::BinariesLost => self.lose_binaries(),
-            Fault::LossClaimed | Fault::LossFlickers | Fault::DataUnreadable | Fault::LookTorn => {
+            Fault::LossClaimed | Fault::LossFlickers | Fault::DataUnreadable | Fault::ObservationTorn => {
                 self.lie_about_one(fault);
             }
             Fault::ClockSet => self.set_some_clock(),
@@ -351,7 +351,7 @@ impl State {
     fn set_some_clock(&mut self) {
         let hours = self.rng.pick(&[-300 * 24, -24, -1, 1, 24, 300 * 24]).unwrap_or(1);
         self.host.set_by += hours * 3_600_000;
-        self.outdate_looks();
+        self.outdate_observations();
         self.befell(Fault::ClockSet, format_args!("the clock is set by {hours} hours"));
     }
 
@@ -372,11 +372,11 @@ impl State {
         let millis = self.rng.between(1, most).cast_signed();
         self.befell(Fault::TimePasses, format_args!("{millis} ms pass"));
         self.advance(millis);
-        self.outdate_looks();
+        self.outdate_observations();
     }
 
     /// The time is another one: certificates that were seen to hold may not hold any more, or the reverse.
-    fn outdate_looks(&mut self) {
+    fn outdate_observations(&mut self) {
         let all: Vec<InstanceId> = self.audit.instances.keys().cloned().collect();
         for id in &all {
             self.host.fault(id);

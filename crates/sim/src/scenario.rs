@@ -104,8 +104,13 @@ pub fn run(seed: u64, options: Options) -> Result<Outcome, Box<Failure>> {
     let has_backups = seed.is_multiple_of(RESTORES_IN);
     let schedule = Schedule::new(&sim);
     let schedule = if has_backups { schedule.keeping_backups() } else { schedule };
-    let mut scenario =
-        Scenario { schedule, sim, restores: has_backups, operates: seed % RESTORES_IN == 1, given_up: BTreeSet::new() };
+    let mut scenario = Scenario {
+        schedule,
+        sim,
+        restores: has_backups,
+        operates: seed % RESTORES_IN == 1,
+        abandoned: BTreeSet::new(),
+    };
     let outcome = scenario.run();
     let mut violations = scenario.sim.violations();
     violations.extend(outcome.err());
@@ -202,7 +207,7 @@ struct Scenario {
     /// Whether people ask for restarts and other operations.
     operates: bool,
     /// New instances whose owner has given them up.
-    given_up: BTreeSet<InstanceId>,
+    abandoned: BTreeSet<InstanceId>,
 }
 
 impl Scenario {
@@ -211,16 +216,16 @@ impl Scenario {
         if self.restores || self.sim.state().rng.chance(500) {
             self.create();
             self.go_on_until("an instance is made", |scenario| {
-                scenario.schedule.is_at_rest() && scenario.unsettled().is_none()
+                scenario.schedule.is_idle() && scenario.unsettled().is_none()
             })?;
         }
         self.storm();
         self.sim.set_weather(Weather::Calm);
         self.sim.state().calm_down();
-        // A look from before is not one at what there is now.
-        self.schedule.look_again();
+        // An observation from before is not one of what there is now.
+        self.schedule.observe_again();
         self.go_on_until("everything is as wanted", |scenario| {
-            scenario.schedule.is_at_rest() && scenario.unsettled().is_none()
+            scenario.schedule.is_idle() && scenario.unsettled().is_none()
         })?;
         let waits_for_a_person = {
             let state = self.sim.state();
@@ -238,7 +243,7 @@ impl Scenario {
             // The overlap of a rotation ended just now, or the maintenance window opened, a member came back that can tell, a loss
             // is being confirmed, or a snapshot is taken: that goes on by itself.
             self.go_on_until("what went on by itself is done", |scenario| {
-                scenario.schedule.is_at_rest() && scenario.unsettled().is_none()
+                scenario.schedule.is_idle() && scenario.unsettled().is_none()
             })?;
         }
         if let Some(what) = self.unsettled() {
@@ -250,7 +255,7 @@ impl Scenario {
             self.delete(id);
         }
         self.go_on_until("everything is deleted", |scenario| {
-            scenario.schedule.is_at_rest() && scenario.sim.state().audit.instances.is_empty()
+            scenario.schedule.is_idle() && scenario.sim.state().audit.instances.is_empty()
         })?;
         match self.sim.state().leftovers() {
             Some(left) => Err(left),
@@ -289,7 +294,7 @@ impl Scenario {
                 self.cancel();
             }
             if self.restores && self.sim.state().rng.chance(80) {
-                self.turn_to_backups();
+                self.begin_backups();
             }
             self.schedule.step();
         }
@@ -384,7 +389,7 @@ impl Scenario {
     }
 
     /// A user takes a snapshot, removes one, or restores one: in place, or as the beginning of a new instance.
-    fn turn_to_backups(&mut self) {
+    fn begin_backups(&mut self) {
         let all = self.sim.instances();
         let Some(id) = self.sim.state().rng.pick(&all) else { return };
         let stored = self.sim.snapshots(&id);
@@ -449,10 +454,10 @@ impl Scenario {
         let failed: Vec<InstanceId> = {
             let state = self.sim.state();
             let all = state.audit.instances.keys().filter(|id| state.cannot_begin(id));
-            all.filter(|id| !self.given_up.contains(*id)).cloned().collect()
+            all.filter(|id| !self.abandoned.contains(*id)).cloned().collect()
         };
         for id in failed {
-            self.given_up.insert(id.clone());
+            self.abandoned.insert(id.clone());
             self.delete(id);
         }
     }

@@ -7,8 +7,8 @@ use std::{
 };
 
 use cetcd_controller::{
-    Metrics, OpenedCertificates, Reconciler, Result, Turn, World,
-    backups::{BackupOutcome, Keeper},
+    Metrics, OpenedCertificates, Reconciled, Reconciler, Result, World,
+    backups::{BackupController, BackupOutcome},
 };
 use cetcd_core::{
     InstanceId,
@@ -32,19 +32,19 @@ pub struct Schedule {
     calls: Vec<Pending<()>>,
     crashes: u64,
     /// Of instances with backups, where those are simulated.
-    keepers: BTreeMap<InstanceId, Keeping>,
+    backup_controllers: BTreeMap<InstanceId, BackingUp>,
     keeps_backups: bool,
 }
 
-/// A keeper of backups, and what its last turn came to.
-struct Keeping {
-    stage: KeeperStage,
+/// A controller of backups, and what its last reconciliation came to.
+struct BackingUp {
+    stage: BackupStage,
     last: Option<BackupOutcome>,
 }
 
-enum KeeperStage {
-    Idle { keeper: Box<Keeper>, wake: i64 },
-    Busy(Pending<(Box<Keeper>, Result<BackupOutcome>)>),
+enum BackupStage {
+    Idle { controller: Box<BackupController>, wake: i64 },
+    Busy(Pending<(Box<BackupController>, Result<BackupOutcome>)>),
 }
 
 struct Driver {
@@ -52,32 +52,32 @@ struct Driver {
     pause: i64,
     /// The change of desired state that it was last woken by.
     wanted: u64,
-    last: Option<Turn>,
-    /// The turn under way began before what it should see.
+    last: Option<Reconciled>,
+    /// The reconciliation under way began before what it should see.
     stale: bool,
 }
 
 enum Stage {
     Idle { reconciler: Box<Reconciler>, wake: i64 },
-    Busy(Pending<(Box<Reconciler>, Result<Turn>)>),
+    Busy(Pending<(Box<Reconciler>, Result<Reconciled>)>),
 }
 
 /// Whether a snapshot is there, tested, or failed. None is taken of an instance that is gone or does not serve, nor of one
 /// whose members an older store does not know, nor for a change that waits for a person.
 fn is_settled(snapshot: &Snapshot, state: &State) -> bool {
-    let proved = snapshot.state != SnapshotState::Done || snapshot.drill.is_some();
+    let verified = snapshot.state != SnapshotState::Done || snapshot.restore_test.is_some();
     let is_taken = state.host.serving_cluster(&snapshot.instance, state.now).is_some()
         && !state.outdated.contains(&snapshot.instance)
         && (snapshot.is_independent() || !state.waits_for_a_person(&snapshot.instance));
     !snapshot.deleting
-        && (!state.audit.instances.contains_key(&snapshot.instance) || (!(snapshot.is_open() && is_taken) && proved))
+        && (!state.audit.instances.contains_key(&snapshot.instance) || (!(snapshot.is_open() && is_taken) && verified))
 }
 
 /// What can go on.
 #[derive(Clone)]
 enum Choice {
     Driver(InstanceId),
-    Keeper(InstanceId),
+    BackupController(InstanceId),
     Call(usize),
 }
 
@@ -91,12 +91,12 @@ impl Schedule {
             drivers: BTreeMap::new(),
             calls: Vec::new(),
             crashes: 0,
-            keepers: BTreeMap::new(),
+            backup_controllers: BTreeMap::new(),
             keeps_backups: false,
         }
     }
 
-    /// The same with a keeper of backups beside every reconciler.
+    /// The same with a controller of backups beside every reconciler.
     #[must_use]
     pub fn keeping_backups(self) -> Self {
         Self { keeps_backups: true, ..self }
@@ -126,7 +126,7 @@ impl Schedule {
     /// The control plane dies: nothing that it had in memory is left. Another one starts.
     pub fn crash(&mut self) {
         self.drivers.clear();
-        self.keepers.clear();
+        self.backup_controllers.clear();
         self.calls.clear();
         self.world.certificates = OpenedCertificates::default();
         self.crashes += 1;
@@ -136,16 +136,16 @@ impl Schedule {
         state.note(format_args!("the control plane starts again"));
     }
 
-    /// What the last turns found counts no more: every instance is to be looked at again.
-    pub fn look_again(&mut self) {
+    /// What the last reconciliations found counts no more: every instance is to be observed again.
+    pub fn observe_again(&mut self) {
         for driver in self.drivers.values_mut() {
             driver.last = None;
             driver.stale = matches!(driver.stage, Stage::Busy(_));
         }
     }
 
-    /// Whether every instance's last turn found nothing to do, or could only wait.
-    pub fn is_at_rest(&self) -> bool {
+    /// Whether every instance's last reconciliation found nothing to do, or could only wait.
+    pub fn is_idle(&self) -> bool {
         self.goes_on().is_none()
     }
 
@@ -153,18 +153,19 @@ impl Schedule {
     pub fn goes_on(&self) -> Option<String> {
         let state = self.sim.state();
         let rests = |id: &InstanceId, driver: &Driver| {
-            (matches!(driver.last, Some(Turn::Converged | Turn::Waiting)) || state.is_misled(id))
+            (matches!(driver.last, Some(Reconciled::Converged | Reconciled::Waiting)) || state.is_misled(id))
                 && matches!(driver.stage, Stage::Idle { .. })
                 && state.audit.wanted.get(id) == Some(&driver.wanted)
         };
-        let waits = |keeping: &Keeping| {
-            matches!(keeping.last, Some(BackupOutcome::Waiting(_))) && matches!(keeping.stage, KeeperStage::Idle { .. })
+        let waits = |backing_up: &BackingUp| {
+            matches!(backing_up.last, Some(BackupOutcome::Waiting(_)))
+                && matches!(backing_up.stage, BackupStage::Idle { .. })
         };
         if !self.calls.is_empty() {
             return Some(format!("{} calls are under way", self.calls.len()));
         }
-        if let Some((id, keeping)) = self.keepers.iter().find(|(_, keeping)| !waits(keeping)) {
-            return Some(format!("the backups of {id} do not rest: {:?}", keeping.last));
+        if let Some((id, backing_up)) = self.backup_controllers.iter().find(|(_, backing_up)| !waits(backing_up)) {
+            return Some(format!("the backups of {id} do not rest: {:?}", backing_up.last));
         }
         let mut snapshots = state.audit.snapshots.values().filter(|_| self.keeps_backups);
         if let Some(snapshot) = snapshots.find(|snapshot| !is_settled(snapshot, &state)) {
@@ -178,9 +179,9 @@ impl Schedule {
         gone.map(|id| format!("{id} is gone and still looked after"))
     }
 
-    /// Whether every instance's last turn found it as wanted.
+    /// Whether every instance's last reconciliation found it as wanted.
     pub fn has_converged(&self) -> bool {
-        self.is_at_rest() && self.drivers.values().all(|driver| driver.last == Some(Turn::Converged))
+        self.is_idle() && self.drivers.values().all(|driver| driver.last == Some(Reconciled::Converged))
     }
 
     /// Lets one of those go on that can; where none can, time passes until one can.
@@ -195,15 +196,15 @@ impl Schedule {
                 _ => choices.push(Choice::Driver(id.clone())),
             }
         }
-        for (id, keeping) in &self.keepers {
-            match keeping.stage {
-                KeeperStage::Idle { wake, .. } if wake > now => earliest = earliest.min(wake),
-                _ => choices.push(Choice::Keeper(id.clone())),
+        for (id, backing_up) in &self.backup_controllers {
+            match backing_up.stage {
+                BackupStage::Idle { wake, .. } if wake > now => earliest = earliest.min(wake),
+                _ => choices.push(Choice::BackupController(id.clone())),
             }
         }
         let choice = self.sim.state().rng.pick(&choices);
         match choice {
-            Some(Choice::Keeper(id)) => self.go_on_with_keeper(id),
+            Some(Choice::BackupController(id)) => self.continue_backups(id),
             Some(Choice::Call(index)) => self.go_on_with_call(index),
             Some(Choice::Driver(id)) => self.go_on_with(id),
             None => self.sim.state().advance((earliest - now).clamp(1, 100)),
@@ -218,9 +219,9 @@ impl Schedule {
         let state = self.sim.state();
         let of_gone = state.audit.snapshots.values().filter(|snapshot| snapshot.deleting).map(|s| &s.instance);
         for id in state.audit.instances.keys().chain(of_gone).filter(|_| self.keeps_backups) {
-            self.keepers.entry(id.clone()).or_insert_with(|| {
-                let keeper = Box::new(Keeper::new(self.world.clone(), id.clone()));
-                Keeping { stage: KeeperStage::Idle { keeper, wake: state.now }, last: None }
+            self.backup_controllers.entry(id.clone()).or_insert_with(|| {
+                let controller = Box::new(BackupController::new(self.world.clone(), id.clone()));
+                BackingUp { stage: BackupStage::Idle { controller, wake: state.now }, last: None }
             });
         }
         for id in state.audit.instances.keys() {
@@ -241,21 +242,21 @@ impl Schedule {
         }
     }
 
-    fn go_on_with_keeper(&mut self, id: InstanceId) {
-        let Some(keeping) = self.keepers.remove(&id) else { return };
-        let mut turn: Pending<(Box<Keeper>, Result<BackupOutcome>)> = match keeping.stage {
-            KeeperStage::Idle { mut keeper, .. } => Box::pin(async move {
-                let outcome = keeper.turn().await;
-                (keeper, outcome)
+    fn continue_backups(&mut self, id: InstanceId) {
+        let Some(backing_up) = self.backup_controllers.remove(&id) else { return };
+        let mut pending: Pending<(Box<BackupController>, Result<BackupOutcome>)> = match backing_up.stage {
+            BackupStage::Idle { mut controller, .. } => Box::pin(async move {
+                let outcome = controller.reconcile().await;
+                (controller, outcome)
             }),
-            KeeperStage::Busy(turn) => turn,
+            BackupStage::Busy(pending) => pending,
         };
-        self.sim.state().host.keeper_looks = true;
-        let polled = turn.as_mut().poll(&mut Context::from_waker(Waker::noop()));
-        self.sim.state().host.keeper_looks = false;
-        let keeping = match polled {
-            Poll::Pending => Keeping { stage: KeeperStage::Busy(turn), last: None },
-            Poll::Ready((keeper, outcome)) => {
+        self.sim.state().host.backups_observe = true;
+        let polled = pending.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        self.sim.state().host.backups_observe = false;
+        let backing_up = match polled {
+            Poll::Pending => BackingUp { stage: BackupStage::Busy(pending), last: None },
+            Poll::Ready((controller, outcome)) => {
                 let mut state = self.sim.state();
                 match &outcome {
                     Ok(kept) => state.note(format_args!("backups of {id}: {kept:?}")),
@@ -268,10 +269,10 @@ impl Schedule {
                     BackupOutcome::Failed => SHORTEST_PAUSE,
                     BackupOutcome::Waiting(_) => STEADY,
                 };
-                Keeping { stage: KeeperStage::Idle { keeper, wake: state.now + pause }, last: Some(kept) }
+                BackingUp { stage: BackupStage::Idle { controller, wake: state.now + pause }, last: Some(kept) }
             }
         };
-        self.keepers.insert(id, keeping);
+        self.backup_controllers.insert(id, backing_up);
     }
 
     fn go_on_with_call(&mut self, index: usize) {
@@ -283,39 +284,42 @@ impl Schedule {
 
     fn go_on_with(&mut self, id: InstanceId) {
         let Some(mut driver) = self.drivers.remove(&id) else { return };
-        let mut turn = match driver.stage {
+        let mut pending = match driver.stage {
             Stage::Idle { mut reconciler, .. } => Box::pin(async move {
-                let outcome = reconciler.turn().await;
+                let outcome = reconciler.reconcile().await;
                 (reconciler, outcome)
             }),
-            Stage::Busy(turn) => turn,
+            Stage::Busy(pending) => pending,
         };
-        driver.stage = match turn.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
-            Poll::Pending => Stage::Busy(turn),
+        driver.stage = match pending.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+            Poll::Pending => Stage::Busy(pending),
             Poll::Ready((reconciler, outcome)) => {
                 let mut state = self.sim.state();
                 match &outcome {
-                    Ok(turn) => state.note(format_args!("{id} {turn:?} {}", reconciler.tells())),
+                    Ok(outcome) => state.note(format_args!("{id} {outcome:?} {}", reconciler.summary())),
                     Err(error) => state.note(format_args!("{id} {error}")),
                 }
-                let turn = outcome.unwrap_or_else(|error| if error.is_race() { Turn::Acted } else { Turn::Failed });
-                if turn == Turn::Gone {
+                let outcome = outcome
+                    .unwrap_or_else(|error| if error.is_race() { Reconciled::Acted } else { Reconciled::Failed });
+                if outcome == Reconciled::Gone {
                     return;
                 }
-                let pause = match turn {
-                    Turn::Acted | Turn::Gone => 0,
-                    Turn::Converged => STEADY,
-                    Turn::Waiting | Turn::WaitingBriefly | Turn::Failed => driver.pause,
+                let pause = match outcome {
+                    Reconciled::Acted | Reconciled::Gone => 0,
+                    Reconciled::Converged => STEADY,
+                    Reconciled::Waiting | Reconciled::WaitingBriefly | Reconciled::Failed => driver.pause,
                 };
-                driver.pause = match turn {
-                    Turn::Waiting | Turn::WaitingBriefly | Turn::Failed => (driver.pause * 2).min(STEADY),
+                driver.pause = match outcome {
+                    Reconciled::Waiting | Reconciled::WaitingBriefly | Reconciled::Failed => {
+                        (driver.pause * 2).min(STEADY)
+                    }
                     _ => SHORTEST_PAUSE,
                 };
-                // What was wanted anew while the turn went on is not in it.
+                // What was wanted anew while the reconciliation went on is not in it.
                 let fresh = state.audit.wanted.get(&id).copied().unwrap_or_default();
                 let outdated = fresh != driver.wanted || std::mem::take(&mut driver.stale);
                 driver.wanted = fresh;
-                driver.last = (!outdated).then_some(turn);
+                driver.last = (!outdated).then_some(outcome);
                 Stage::Idle { reconciler, wake: if outdated { state.now } else { state.now + pause } }
             }
         };

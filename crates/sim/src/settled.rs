@@ -63,7 +63,7 @@ impl State {
             // What too few have their data of waits for a person; it must not say that it is well.
             return (status.phase == Phase::Running).then(|| SAYS_IT_RUNS.to_owned());
         }
-        if self.nobody_can_tell(id) {
+        if self.is_undecidable(id) {
             return None;
         }
         let slots = slots(instance, status);
@@ -128,7 +128,7 @@ impl State {
             return Some("has no task of its creation".to_owned());
         }
         // A storm can keep a member from serving with a new version, or a snapshot from being stored, until that is
-        // given up. People cancel, and they remove what is to be restored.
+        // abandoned. People cancel, and they remove what is to be restored.
         let may_fail = |task: &Task| {
             let mut facts = task.steps.iter().flat_map(|step| step.failure.facts());
             match task.kind {
@@ -137,9 +137,9 @@ impl State {
                 _ => facts.any(|fact| *fact == Fact::Cancelled),
             }
         };
-        let given_up = |task: &&Task| task.state == TaskState::Failed && may_fail(task);
+        let abandoned = |task: &&Task| task.state == TaskState::Failed && may_fail(task);
         let mut all = self.audit.tasks.values().filter(of_it);
-        let open = all.find(|task| task.state != TaskState::Done && !given_up(task));
+        let open = all.find(|task| task.state != TaskState::Done && !abandoned(task));
         open.map(|task| format!("has the task {task:?}"))
     }
 
@@ -160,12 +160,12 @@ impl State {
 
     /// Whether a person has to decide what becomes of the instance's data, as far as can be seen now.
     pub fn waits_for_a_person(&self, id: &InstanceId) -> bool {
-        self.nobody_can_tell(id) || self.is_beyond_repair(id)
+        self.is_undecidable(id) || self.is_beyond_repair(id)
     }
 
     /// Whether too few voters are left of those that are sound for the cluster to go on, or to tell which data is right: then
     /// a person decides.
-    fn nobody_can_tell(&self, id: &InstanceId) -> bool {
+    fn is_undecidable(&self, id: &InstanceId) -> bool {
         let Some(cluster) = self.host.clusters.get(id) else { return false };
         let sound = |(_, member): &(u32, &Member)| {
             !member.rotten && !member.differs && member.data.is_some_and(|data| cluster.has_voter(data.id))

@@ -58,7 +58,7 @@ pub enum Flaw {
     /// The runtime takes data that it cannot read for lost.
     DoubtIsLoss,
     /// The controller takes data for lost that one observation did not find.
-    OneLookIsEnough,
+    OneObservationIsEnough,
 }
 
 /// Everything that changes.
@@ -160,7 +160,7 @@ impl Sim {
                 quarantine_retention: SignedDuration::from_secs(30),
                 ..Policies::default()
             },
-            confirms_loss: flaw != Flaw::OneLookIsEnough,
+            confirms_loss: flaw != Flaw::OneObservationIsEnough,
         }
     }
 

@@ -110,7 +110,7 @@ fn plain(value: Value) -> Value {
                 let value = match &value {
                     _ if kept && name == "reason" => json!(true),
                     _ if drawn => json!(!(value.is_null() || value == "")),
-                    // What follows tells of times.
+                    // What follows is about times.
                     Value::String(reason) if name == "reason" => json!(reason.split("; at ").next()),
                     _ => plain(value),
                 };

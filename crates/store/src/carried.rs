@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn elements_of_lists_are_told_apart_by_their_names() {
+    fn elements_of_lists_are_distinguished_by_their_names() {
         let old = json!([{"ordinal": 0, "new": 1}, {"ordinal": 1, "new": 2}]);
         let known = json!([{"ordinal": 0}, {"ordinal": 1}]);
         let mut new = json!([{"ordinal": 1}, {"ordinal": 2}]);

@@ -22,9 +22,9 @@ const BACKUPS: &str = "backups";
 /// The events of an instance, each list by rising numbers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Events {
-    /// What the reconciler told.
+    /// What the reconciler reported.
     pub instance: Vec<Event>,
-    /// What was told of its backups.
+    /// What was reported of its backups.
     pub backups: Vec<Event>,
 }
 
@@ -60,7 +60,7 @@ pub async fn read(store: &dyn Store, id: &InstanceId) -> Result<Events> {
     Ok(events)
 }
 
-/// Adds to `txn` that `event` of the backups of `id` is told. It is not, where the instance is gone.
+/// Adds to `txn` that `event` of the backups of `id` is emitted. It is not, where the instance is gone.
 pub async fn with_backup_event(store: &dyn Store, id: &InstanceId, txn: Txn, event: Event) -> Result<Txn> {
     let instance = records::instance_key(id);
     if store.get(&instance).await?.is_none() {
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn two_who_tell_at_once_do_not_overwrite_each_other() {
+    async fn two_who_report_at_once_do_not_overwrite_each_other() {
         let store = MemoryStore::default();
         store.txn(Txn::new().put(records::instance_key(&id()), "")).await.unwrap();
         let one = with_backup_event(&store, &id(), Txn::new(), event(0)).await.unwrap();

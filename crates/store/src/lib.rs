@@ -48,7 +48,7 @@ pub use clock::ManualClock;
 pub use error::{Error, Result};
 pub use retry::retry;
 pub use txn::{Compare, MAX_KEY_BYTES, MAX_TXN_ITEMS, MAX_VALUE_BYTES, Op, Txn};
-pub use types::{Entry, Event, EventKind, LeaseId, Range, TxnOutcome, prefix_end};
+pub use types::{Entry, Event, EventKind, LeaseId, Range, Selection, TxnOutcome, prefix_end};
 pub use watch::Watch;
 
 /// The first revision of an empty store, as in etcd; the first change is the next one.
@@ -78,6 +78,14 @@ pub trait Store: Send + Sync + 'static {
     /// were at one revision, which is returned with them.
     async fn range(&self, prefix: &str) -> Result<Range>;
 
+    /// The entries of several selections as they were at one revision, selection after selection. A store that has them on a
+    /// disk or elsewhere reads nothing else.
+    async fn select(&self, selections: &'static [Selection]) -> Result<Range> {
+        let Range { revision, entries: all } = self.range("").await?;
+        let entries = selections.iter().flat_map(|selection| all.iter().filter_map(|entry| selection.of(entry)));
+        Ok(Range { revision, entries: entries.collect() })
+    }
+
     /// Applies `then` where every comparison holds, else `otherwise`; one revision, all or
     /// nothing, durable when this returns. A comparison that fails is not an error:
     /// [`TxnOutcome::succeeded`] is false.
@@ -102,7 +110,7 @@ pub trait Store: Send + Sync + 'static {
     /// Ends the lease and deletes its keys in one revision.
     async fn revoke(&self, id: LeaseId) -> Result<()>;
 
-    /// The revision of the last transaction that this process knows of, without any I/O; `None` where that cannot be told.
+    /// The revision of the last transaction that this process knows of, without any I/O; `None` where that is unknown.
     /// What a [`view::View`] shows at that revision is as new as what a read would give.
     fn known_revision(&self) -> Option<u64> {
         None
@@ -120,6 +128,9 @@ impl<S: Store + ?Sized> Store for Arc<S> {
     }
     async fn range(&self, prefix: &str) -> Result<Range> {
         (**self).range(prefix).await
+    }
+    async fn select(&self, selections: &'static [Selection]) -> Result<Range> {
+        (**self).select(selections).await
     }
     async fn txn(&self, txn: Txn) -> Result<TxnOutcome> {
         (**self).txn(txn).await

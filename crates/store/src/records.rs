@@ -9,7 +9,7 @@
 //! | `/snapshots/{id}/{name}` | [`Snapshot`]; outlives its instance | both |
 //! | `/backup-keys/{id}` | what backups of the instance are encrypted with, sealed; outlives it too | the controller |
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |
-//! | `/alerts/{webhook}/{alert}` | what a webhook was told of and not yet that it is over | the delivery of alerts |
+//! | `/alerts/{webhook}/{alert}` | an alert that a webhook received, and not its end yet | the delivery of alerts |
 //! | `/secrets/{id}/{name}` | sealed bytes | both |
 //! | `/secrets/{id}/issued/{serial}` | [`IssuedCertificate`](crate::issued::IssuedCertificate), sealed | the API |
 //! | `/addresses/{ip:port}` | ID of the instance, or of the Prometheus instance, that holds it; or `metrics-proxy` | the controller |
@@ -47,9 +47,11 @@ pub const TASKS: &str = "/tasks/";
 pub const POLICIES: &str = "/policies/";
 /// Prefix of every snapshot.
 pub const SNAPSHOTS: &str = "/snapshots/";
+/// Prefix of every secret of an instance.
+pub const SECRETS: &str = "/secrets/";
 /// Prefix of every event.
 pub const EVENTS: &str = "/events/";
-/// Prefix of what webhooks were told.
+/// Prefix of what webhooks received.
 pub const ALERTS: &str = "/alerts/";
 /// Prefix of every reserved address.
 pub const ADDRESSES: &str = "/addresses/";
@@ -94,43 +96,43 @@ pub fn policy_key(id: &InstanceId, name: &str) -> String {
 
 /// Prefix of an instance's secrets.
 pub fn secrets_prefix(id: &InstanceId) -> String {
-    format!("/secrets/{id}/")
+    format!("{SECRETS}{id}/")
 }
 
 /// Key of an instance's certificates: [`InstanceCertificates`], sealed.
 pub fn certificates_key(id: &InstanceId) -> String {
-    format!("/secrets/{id}/certificates")
+    format!("{SECRETS}{id}/certificates")
 }
 
 /// The instance whose certificates are under `key`; absent where something else is.
 pub fn id_of_certificates(key: &str) -> Option<InstanceId> {
-    InstanceId::parse(key.strip_prefix("/secrets/")?.strip_suffix("/certificates")?)
+    InstanceId::parse(key.strip_prefix(SECRETS)?.strip_suffix("/certificates")?)
 }
 
 /// Key of the password that backups of the instance use, sealed.
 pub fn backup_password_key(id: &InstanceId) -> String {
-    format!("/secrets/{id}/backup-password")
+    format!("{SECRETS}{id}/backup-password")
 }
 
 /// Key of what a Prometheus shows to the instance's members: [`PrometheusClient`], sealed.
 pub fn prometheus_client_key(id: &InstanceId) -> String {
-    format!("/secrets/{id}/prometheus-client")
+    format!("{SECRETS}{id}/prometheus-client")
 }
 
 /// Key of the passwords that root of the instance was given: [`RootPasswords`], sealed.
 pub fn root_passwords_key(id: &InstanceId) -> String {
-    format!("/secrets/{id}/root-passwords")
+    format!("{SECRETS}{id}/root-passwords")
 }
 
 /// Key of the password that a policy's backups use, sealed. That of [`DEFAULT_POLICY`] is written by the creation of
 /// the instance, before the policy is.
 pub fn policy_password_key(id: &InstanceId, policy: &str) -> String {
-    if policy == DEFAULT_POLICY { backup_password_key(id) } else { format!("/secrets/{id}/policy-passwords/{policy}") }
+    if policy == DEFAULT_POLICY { backup_password_key(id) } else { format!("{SECRETS}{id}/policy-passwords/{policy}") }
 }
 
 /// Key of the password that one snapshot uses, sealed; it goes when the snapshot has ended.
 pub fn snapshot_password_key(id: &InstanceId, snapshot: &str) -> String {
-    format!("/secrets/{id}/snapshot-passwords/{snapshot}")
+    format!("{SECRETS}{id}/snapshot-passwords/{snapshot}")
 }
 
 /// Prefix of an instance's snapshots. They stay when the instance is gone.
@@ -409,7 +411,7 @@ pub async fn secret(store: &dyn Store, sealer: &Sealer, key: &str) -> Result<Opt
     store.get(key).await?.map(|entry| sealer.open(key, &entry.value)).transpose()
 }
 
-/// Opens a sealed record. What the parser says may quote the text that it read, which is secret: only the fact is told.
+/// Opens a sealed record. What the parser says may quote the text that it read, which is secret: only the fact is reported.
 pub(crate) fn unseal<T: DeserializeOwned>(sealer: &Sealer, key: &str, entry: &Entry, doing: &'static str) -> Result<T> {
     let plain = sealer.open(key, &entry.value)?;
     let unexpected = |_| Error::Backend { doing, source: "the record is not as expected".into() };

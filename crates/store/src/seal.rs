@@ -26,7 +26,7 @@ const KEY_BYTES: usize = 32;
 pub struct MasterKey(Zeroizing<[u8; KEY_BYTES]>);
 
 impl MasterKey {
-    /// A key from elsewhere; 32 bytes that nobody can guess.
+    /// A key from elsewhere; 32 bytes that no one can guess.
     pub fn from_bytes(bytes: [u8; KEY_BYTES]) -> Self {
         Self(Zeroizing::new(bytes))
     }

@@ -56,6 +56,25 @@ pub struct Range {
     pub revision: u64,
 }
 
+/// A part of the keyspace, for [`Store::select`](crate::Store::select).
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Selection {
+    /// The entries under a prefix.
+    Entries(&'static str),
+    /// The same with empty values, where only keys and revisions are needed.
+    Keys(&'static str),
+}
+
+impl Selection {
+    /// What it has of `entry`.
+    pub(crate) fn of(self, entry: &Entry) -> Option<Entry> {
+        match self {
+            Self::Entries(prefix) => entry.key.starts_with(prefix).then(|| entry.clone()),
+            Self::Keys(prefix) => entry.key.starts_with(prefix).then(|| Entry { value: Bytes::new(), ..entry.clone() }),
+        }
+    }
+}
+
 /// What became of a transaction.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TxnOutcome {

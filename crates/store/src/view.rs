@@ -20,15 +20,27 @@ use tokio::sync::{broadcast, watch};
 
 use self::tasks::Tasks;
 use crate::{
-    Entry, Error, Event, EventKind, Result, Store,
+    Entry, Error, Event, EventKind, Result, Selection, Store,
     records::{
-        self, EVENTS, INSTANCES, POLICIES, PROMETHEUS, PROMETHEUS_STATUS, Record, SNAPSHOTS, STATUS, SnapshotPolicy,
-        TASKS,
+        self, EVENTS, INSTANCES, POLICIES, PROMETHEUS, PROMETHEUS_STATUS, Record, SECRETS, SNAPSHOTS, STATUS,
+        SnapshotPolicy, TASKS,
     },
 };
 
 /// How many changes are kept for a receiver: one that falls further behind is told so.
 const CHANGES: usize = 1024;
+
+/// What the view is made of. Events, usage and secrets are most of the store, and it needs none of them.
+static SHOWN: [Selection; 8] = [
+    Selection::Entries(INSTANCES),
+    Selection::Entries(STATUS),
+    Selection::Entries(TASKS),
+    Selection::Entries(POLICIES),
+    Selection::Entries(SNAPSHOTS),
+    Selection::Entries(PROMETHEUS),
+    Selection::Entries(PROMETHEUS_STATUS),
+    Selection::Keys(SECRETS),
+];
 
 /// The records of all instances, at one revision.
 #[derive(Debug)]
@@ -133,7 +145,7 @@ impl View {
     }
 
     async fn reload(&self, store: &Arc<dyn Store>) -> Result<crate::Watch> {
-        let all = store.range("/").await?;
+        let all = store.select(&SHOWN).await?;
         let mut tables = Tables::default();
         // Each is dropped once it is read, so that the store is not in memory twice.
         for entry in all.entries {
@@ -211,12 +223,12 @@ impl View {
         self.revision.subscribe()
     }
 
-    /// What changes from now on, told once it shows. A receiver that falls far behind is told that it missed something.
+    /// What changes from now on, reported once it shows. A receiver that falls far behind is told that it missed something.
     pub fn changes(&self) -> broadcast::Receiver<Change> {
         self.changes.subscribe()
     }
 
-    /// What the controller has to see to from now on, told once it shows.
+    /// What the controller has to see to from now on, reported once it shows.
     pub fn desired(&self) -> broadcast::Receiver<Desired> {
         self.desired.subscribe()
     }
@@ -262,11 +274,16 @@ impl View {
         self.read().instances.keys().cloned().collect()
     }
 
+    /// Every instance that is `wanted`, in order of IDs.
+    pub fn instances_where(&self, wanted: impl Fn(&Instance) -> bool) -> Vec<Arc<Instance>> {
+        self.read().instances.values().map(|record| &record.value).filter(|one| wanted(one)).cloned().collect()
+    }
+
     /// Every instance of an account in a region, oldest first.
     pub fn instances_of(&self, account: &str, region: &str) -> Vec<Arc<Instance>> {
         let tables = self.read();
         let all = tables.by_owner.get(&(account.to_owned(), region.to_owned()));
-        all.into_iter().flat_map(BTreeMap::values).cloned().collect()
+        all.map_or_else(Vec::new, |all| all.values().cloned().collect())
     }
 
     /// How many instances an account has in a region.
@@ -331,7 +348,7 @@ impl View {
         tables.prometheus.keys().chain(tables.prometheus_status.keys()).cloned().collect()
     }
 
-    /// What the controller recorded of the Prometheus instance `id`; absent before its first turn.
+    /// What the controller recorded of the Prometheus instance `id`; absent before its first reconciliation.
     pub fn prometheus_status(&self, id: &PrometheusId) -> Option<Arc<PrometheusStatus>> {
         self.read().prometheus_status.get(id).cloned()
     }

@@ -114,7 +114,7 @@ async fn a_record_that_cannot_be_read_hides_only_itself() {
 }
 
 #[tokio::test]
-async fn whoever_follows_is_told_which_instances_changed_once_that_shows() {
+async fn whoever_follows_learns_which_instances_changed_once_that_shows() {
     let (store, view) = following().await;
     let mut changes = view.changes();
     let about = |id: &str| Change::Instance {

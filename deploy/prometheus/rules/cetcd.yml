@@ -57,7 +57,7 @@ groups:
           description: "A restore test is overdue. The service's log says why it could not be tried."
           runbook: "docs/runbooks.md#cetcdbackupunproved"
       - alert: CetcdBackupDoesNotRestore
-        expr: increase(cetcd_backup_drills_total{outcome="failure"}[1d]) > 0
+        expr: increase(cetcd_backup_restore_tests_total{outcome="failure"}[1d]) > 0
         labels: { severity: critical }
         annotations:
           summary: "A backup did not restore."

@@ -135,14 +135,14 @@ fn heard(all: &[(&str, &str)]) -> Vec<(String, String)> {
 }
 
 #[tokio::test]
-async fn what_fires_is_told_once_and_its_end_once() {
+async fn what_fires_is_reported_once_and_its_end_once() {
     let bench = Bench::new();
     let mut delivery = bench.delivery().await;
     bench.fires(&[ConditionKind::Quorum, ConditionKind::MembersHealthy]);
-    assert!(delivery.turn().await && delivery.turn().await);
+    assert!(delivery.reconcile().await && delivery.reconcile().await);
     assert_eq!(bench.heard(), heard(&[("firing", "MembersHealthy"), ("firing", "Quorum")]));
     bench.fires(&[ConditionKind::MembersHealthy]);
-    assert!(delivery.turn().await && delivery.turn().await);
+    assert!(delivery.reconcile().await && delivery.reconcile().await);
     assert_eq!(bench.heard(), heard(&[("resolved", "Quorum")]));
     assert_eq!(bench.metrics.count(0, "success"), 3);
 }
@@ -151,16 +151,16 @@ async fn what_fires_is_told_once_and_its_end_once() {
 async fn a_restart_repeats_nothing_and_loses_no_end() {
     let bench = Bench::new();
     bench.fires(&[ConditionKind::Quorum]);
-    assert!(bench.delivery().await.turn().await);
+    assert!(bench.delivery().await.reconcile().await);
     assert_eq!(bench.heard().len(), 1);
-    assert!(bench.delivery().await.turn().await);
+    assert!(bench.delivery().await.reconcile().await);
     assert_eq!(bench.heard(), []);
     bench.fires(&[]);
     *bench.truth.unsure.lock().unwrap() = true;
-    assert!(bench.delivery().await.turn().await);
+    assert!(bench.delivery().await.reconcile().await);
     assert_eq!(bench.heard(), [], "what is not known is not over");
     *bench.truth.unsure.lock().unwrap() = false;
-    assert!(bench.delivery().await.turn().await);
+    assert!(bench.delivery().await.reconcile().await);
     assert_eq!(bench.heard(), heard(&[("resolved", "Quorum")]));
     assert!(bench.store.range(ALERTS).await.unwrap().entries.is_empty());
 }
@@ -171,34 +171,34 @@ async fn one_that_gets_worse_is_another_alert() {
     let mut delivery = bench.delivery().await;
     for severity in [Severity::Info, Severity::Critical] {
         *bench.truth.firing.lock().unwrap() = vec![Alert { severity, ..alert(ConditionKind::QuotaLeft) }];
-        assert!(delivery.turn().await);
+        assert!(delivery.reconcile().await);
     }
     let quota = "QuotaLeft";
     assert_eq!(bench.heard(), heard(&[("firing", quota), ("resolved", quota), ("firing", quota)]));
 }
 
 #[tokio::test]
-async fn who_is_away_hears_later_what_is_true_then() {
+async fn a_webhook_that_is_away_hears_later_what_is_true_then() {
     let bench = Bench::new();
     let mut delivery = bench.delivery().await;
     bench.fires(&[ConditionKind::Quorum, ConditionKind::MembersHealthy, ConditionKind::DiskFast]);
     *bench.receiver.answer.lock().unwrap() = Some(PostError::Unreachable("refused".to_owned()));
-    assert!(!delivery.turn().await);
+    assert!(!delivery.reconcile().await);
     assert_eq!(*bench.receiver.tries.lock().unwrap(), 1, "the others are not tried in vain");
     assert_eq!(bench.metrics.count(0, "failure"), 1);
     bench.fires(&[ConditionKind::DiskFast]);
     *bench.receiver.answer.lock().unwrap() = None;
-    assert!(delivery.turn().await);
+    assert!(delivery.reconcile().await);
     assert_eq!(bench.heard(), heard(&[("firing", "DiskFast")]));
 }
 
 #[tokio::test]
-async fn one_that_is_refused_keeps_no_other_from_being_told() {
+async fn one_that_is_refused_keeps_no_other_from_being_reported() {
     let bench = Bench::new();
     let mut delivery = bench.delivery().await;
     bench.fires(&[ConditionKind::Quorum, ConditionKind::MembersHealthy]);
     *bench.receiver.answer.lock().unwrap() = Some(PostError::Refused(StatusCode::BAD_REQUEST));
-    assert!(!delivery.turn().await);
+    assert!(!delivery.reconcile().await);
     assert_eq!(*bench.receiver.tries.lock().unwrap(), 2);
 }
 
@@ -225,15 +225,15 @@ async fn what_is_received_while_the_service_stops_is_not_sent_again() {
     assert_eq!(bench.heard(), heard(&[("firing", "Quorum")]));
     cancel.cancel();
     running.await.unwrap();
-    assert!(bench.delivery().await.turn().await);
+    assert!(bench.delivery().await.reconcile().await);
     assert_eq!(bench.heard(), []);
 }
 
 #[tokio::test]
-async fn what_a_former_webhook_was_told_is_forgotten() {
+async fn what_a_former_webhook_received_is_forgotten() {
     let bench = Bench::new();
     bench.fires(&[ConditionKind::Quorum]);
-    assert!(bench.delivery().await.turn().await);
+    assert!(bench.delivery().await.reconcile().await);
     let deliveries = Deliveries::new(bench.dependencies(), Vec::new(), Options::default());
     deliveries.forget_others().await.unwrap();
     assert!(bench.store.range(ALERTS).await.unwrap().entries.is_empty());

@@ -1,4 +1,4 @@
-//! What happened to instances, and being told as it happens. Neither is of the published document.
+//! What happened to instances, and a stream of it as it happens. Neither is of the published document.
 
 use crate::structures::{EtcdEvent, Filter};
 

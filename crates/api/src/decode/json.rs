@@ -14,7 +14,7 @@ use crate::{Error, FieldInfo, WireType};
 /// Reads a body that must be one JSON object.
 pub(super) fn read(fields: &'static [FieldInfo], body: &[u8]) -> Result<Map<String, Value>, Error> {
     let is_object = body.trim_ascii_start().starts_with(b"{");
-    // The syntax first, building nothing, so that a broken body is always told as such.
+    // The syntax first, building nothing, so that a broken body is always reported as such.
     if !is_object || too_deep(body) || serde_json::from_slice::<IgnoredAny>(body).is_err() {
         return Err(Error::not_json());
     }

@@ -99,8 +99,8 @@ impl ObjectStore for LocalStore {
     async fn stat(&self, name: &str) -> Result<ObjectInfo> {
         let path = self.path(name)?;
         let (doing, of, missing) = (format!("look at {}", path.display()), name.to_owned(), name.to_owned());
-        let look = move || absent_is_none(fs::metadata(&path))?.map(|metadata| info(of, &metadata)).transpose();
-        blocking(doing, look).await?.ok_or(Error::NotFound { path: missing })
+        let check = move || absent_is_none(fs::metadata(&path))?.map(|metadata| info(of, &metadata)).transpose();
+        blocking(doing, check).await?.ok_or(Error::NotFound { path: missing })
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
@@ -202,7 +202,7 @@ impl ObjectWriter for Writer {
 }
 
 /// Sets the disk to work on what was just written, and waits for nothing: else all of it would wait for the end. A flush
-/// would do so, too, but members' logs on the same disk wait for each of those. What the disk finds wrong is told at
+/// would do so, too, but members' logs on the same disk wait for each of those. What the disk finds wrong is reported at
 /// the end.
 fn set_to_work(file: &File, from: u64, length: u64) {
     // Linux begins to write what is said not to be needed. It may refuse, and then writes in its own time.

@@ -47,7 +47,7 @@ pub trait ObjectStore: Send + Sync + 'static {
     async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize>;
 }
 
-/// An object that is being written. Dropped, it is given up.
+/// An object that is being written. Dropped, it is abandoned.
 #[async_trait]
 pub trait ObjectWriter: Send {
     /// Writes what comes next.

@@ -83,7 +83,7 @@ fn tunnel<C>(proxy: &Intercept, tcp: C) -> Tunnel<C> {
     }
 }
 
-/// A connection that knows whether a proxy at its end forwards requests: it has to be told the whole URL.
+/// A connection that knows whether a proxy at its end forwards requests: it needs the whole URL.
 pub(super) struct Wire {
     tcp: TcpStream,
     forwards: bool,
@@ -176,7 +176,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_proxy_forwards_plain_http_and_is_told_the_whole_url() {
+    async fn a_proxy_forwards_plain_http_and_learns_the_whole_url() {
         let lines = asked("http://storage.example/bucket").await;
         assert_eq!(lines[0], "GET http://storage.example/bucket HTTP/1.1");
         assert!(has_login(&lines), "{lines:?}");
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn who_is_not_asked_is_told_nothing() {
+    fn what_is_not_asked_learns_nothing() {
         let rules = Matcher::builder().all("http://user:secret@127.0.0.1:1").no("direct.example").build();
         assert_eq!(login(&rules, &Uri::from_static("http://direct.example/")), None);
         assert_eq!(login(&rules, &Uri::from_static("https://storage.example/")), None);

@@ -173,7 +173,7 @@ impl ObjectStore for RemoteStore {
 }
 
 struct Writer {
-    /// `None` once it is finished or given up.
+    /// `None` once it is finished or abandoned.
     writer: Option<opendal::Writer>,
     doing: String,
 }

@@ -33,7 +33,7 @@ impl Entropy for Counted {
     }
 }
 
-/// A clock that goes on by a second whenever it is looked at.
+/// A clock that goes on by a second whenever it is checked at.
 pub struct Ticking(Mutex<Timestamp>);
 
 impl Default for Ticking {

@@ -18,8 +18,8 @@ use crate::{
     server::Server,
 };
 
-/// Between two looks at the snapshot, and at the memory of `serve`. By hand there is none.
-const LOOK: Duration = Duration::from_millis(50);
+/// Between two observations of the snapshot and of the memory of `serve`. By hand there is none.
+const POLL_EVERY: Duration = Duration::from_millis(50);
 
 /// What the last turns left for restores.
 pub struct Saved {
@@ -31,7 +31,7 @@ pub struct Saved {
 
 /// One that was taken.
 pub struct Taken {
-    /// From the request until it is told to be done.
+    /// From the request until it is reported as done.
     pub seconds: f64,
     /// Bytes of the plain snapshot.
     pub bytes: u64,
@@ -43,7 +43,7 @@ pub struct Taken {
 pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>) -> Result<Saved> {
     let Subject { server, instance, .. } = subject;
     let (mut ours, mut theirs, mut grown) = (Vec::new(), Vec::new(), Vec::new());
-    let (mut bytes, mut stored, mut proof) = (0, 0, 0.0);
+    let (mut bytes, mut stored, mut verification) = (0, 0, 0.0);
     let file = subject.file("saved.db");
     for round in 0..=subject.rounds {
         let name = format!("taken-{round}");
@@ -52,12 +52,12 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
         if round % 2 == 1 {
             by_hand = save(subject, &file).await?;
         }
-        let (taken, growth) = growing(server, take(server, &instance.id, &name, LOOK)).await?;
+        let (taken, growth) = growing(server, take(server, &instance.id, &name, POLL_EVERY)).await?;
         if round < subject.rounds {
             // With the proof that would follow: the other side has the machine to itself, too.
             delete(server, &instance.id, &name).await?;
         } else {
-            proof = proved(server, &instance.id, &name).await?;
+            verification = verified(server, &instance.id, &name).await?;
         }
         if round % 2 == 0 {
             by_hand = save(subject, &file).await?;
@@ -95,12 +95,12 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     );
     section.rows.push(Row::new(
         "what is stored of it; its restore test, on one core",
-        format!("{:.2} GB; {}", number(stored) / 1e9, seconds(proof)),
+        format!("{:.2} GB; {}", number(stored) / 1e9, seconds(verification)),
     ));
     section.sample("snapshot_bytes_per_second", &ours);
     section.sample("by_hand_snapshot_bytes_per_second", &theirs);
     section.sample("serve_grown_mib", &grown);
-    section.sample("proof_seconds", &[proof]);
+    section.sample("proof_seconds", &[verification]);
     Ok(Saved { snapshot: format!("taken-{}", subject.rounds), file })
 }
 
@@ -109,7 +109,7 @@ async fn save(subject: &Subject<'_>, file: &Path) -> Result<f64> {
     subject.tools.save(member, &subject.files, file).await
 }
 
-/// Takes a snapshot through the API, and waits until it is there, with a pause between two looks.
+/// Takes a snapshot through the API, and waits until it is there, with a pause between two observations.
 pub async fn take(server: &Server, id: &str, name: &str, pause: Duration) -> Result<Taken> {
     let began = Instant::now();
     server.api.call("CreateEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": name })).await?;
@@ -131,8 +131,8 @@ pub async fn take(server: &Server, id: &str, name: &str, pause: Duration) -> Res
     Ok(Taken { seconds, bytes: bytes("Size")?, stored: bytes("StoredSize")? })
 }
 
-/// Waits until the snapshot was restored for proof, which follows by itself; answers the seconds of that.
-pub async fn proved(server: &Server, id: &str, name: &str) -> Result<f64> {
+/// Waits until the snapshot was restored for a test, which follows by itself; answers the seconds of that.
+pub async fn verified(server: &Server, id: &str, name: &str) -> Result<f64> {
     let backup = until(&format!("the proof of {name}"), async || {
         let backup = one(server, id, name).await?;
         match backup["ProofState"].as_str() {
@@ -163,11 +163,11 @@ async fn growing<T>(server: &Server, work: impl Future<Output = Result<T>>) -> R
     let before = resident(server.pid())?.all;
     let mut most = before;
     let mut work = std::pin::pin!(work);
-    let mut look = tokio::time::interval(LOOK);
+    let mut observe = tokio::time::interval(POLL_EVERY);
     loop {
         tokio::select! {
             done = &mut work => return Ok((done?, most - before)),
-            _ = look.tick() => most = most.max(resident(server.pid())?.all),
+            _ = observe.tick() => most = most.max(resident(server.pid())?.all),
         }
     }
 }

@@ -30,8 +30,8 @@ const VALUE_BYTES: usize = 256;
 const KEYS: usize = 256;
 /// How long they write before it counts.
 const SETTLING: Duration = Duration::from_millis(500);
-/// Between two looks at the snapshot: they are no part of what is measured.
-const LOOK: Duration = Duration::from_millis(250);
+/// Between two observations of the snapshot: they are no part of what is measured.
+const POLL_EVERY: Duration = Duration::from_millis(250);
 /// The length of a round.
 const ROUND: Duration = Duration::from_secs(6);
 
@@ -64,7 +64,7 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     let calm = async || while_writing(instance, quiet(2 * subject.rounds)).await;
     without.add(calm().await?.1);
     let name = "meanwhile";
-    let (taken, rounds) = while_writing(instance, take(server, &instance.id, name, LOOK)).await?;
+    let (taken, rounds) = while_writing(instance, take(server, &instance.id, name, POLL_EVERY)).await?;
     ours.add(rounds);
     // With the proof that would follow.
     delete(server, &instance.id, name).await?;

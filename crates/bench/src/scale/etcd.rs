@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use cetcd_controller::backups::{BackupError, Backups, Cause, Source};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
-    backup::{Contents, Drill, Snapshot},
+    backup::{Contents, RestoreTestReport, Snapshot},
     member::MemberCertificates,
     member::{LogPage, LogRange},
     observed::Serving,
@@ -47,7 +47,7 @@ impl Etcd {
     }
 }
 
-fn silent(address: SocketAddr) -> Error {
+fn unresponsive(address: SocketAddr) -> Error {
     Error::NotServing { address, reason: "it is simulated, and does not run".to_owned() }
 }
 
@@ -59,7 +59,7 @@ fn nothing<T>() -> Result<T, Error> {
 impl EtcdAdmin for Etcd {
     async fn probe(&self, target: &Target) -> Result<Serving, Error> {
         let (status, ordinal) =
-            self.members.serving(&target.instance, target.address).ok_or_else(|| silent(target.address))?;
+            self.members.serving(&target.instance, target.address).ok_or_else(|| unresponsive(target.address))?;
         let (cluster_id, member_id) = ids(&status, ordinal);
         Ok(Serving {
             cluster_id,
@@ -70,6 +70,10 @@ impl EtcdAdmin for Etcd {
             database_bytes: DATABASE,
             database_bytes_in_use: DATABASE,
         })
+    }
+
+    async fn probe_briefly(&self, target: &Target, _longest: Duration) -> Result<Serving, Error> {
+        self.probe(target).await
     }
 
     async fn metrics(&self, _: &Target) -> Result<String, Error> {
@@ -94,7 +98,7 @@ impl EtcdOperator for Etcd {
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>, Error> {
         let target = through.first().ok_or(Error::NoMemberToAsk)?;
         let (status, _) =
-            self.members.serving(&target.instance, target.address).ok_or_else(|| silent(target.address))?;
+            self.members.serving(&target.instance, target.address).ok_or_else(|| unresponsive(target.address))?;
         let member = |record: &MemberRecord| ClusterMember {
             id: ids(&status, record.ordinal).1,
             name: target.instance.member_name(record.ordinal),
@@ -125,7 +129,7 @@ impl EtcdOperator for Etcd {
     }
 
     async fn move_leader(&self, leader: &Target, to: u64) -> Result<(), Error> {
-        self.members.lead(&leader.instance, to);
+        self.members.set_leader(&leader.instance, to);
         Ok(())
     }
 
@@ -287,7 +291,11 @@ impl Backups for Storage {
         self.fetch(snapshot, restore).await.map(|()| PathBuf::new())
     }
 
-    async fn drill(&self, _: &Snapshot, _: &dyn cetcd_runtime::Software) -> Result<Drill, BackupError> {
-        Ok(Drill { at: jiff::Timestamp::now(), passed: true, message: String::new(), millis: 1 })
+    async fn test_restore(
+        &self,
+        _: &Snapshot,
+        _: &dyn cetcd_runtime::Software,
+    ) -> Result<RestoreTestReport, BackupError> {
+        Ok(RestoreTestReport { at: jiff::Timestamp::now(), passed: true, message: String::new(), millis: 1 })
     }
 }

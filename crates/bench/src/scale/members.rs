@@ -131,7 +131,7 @@ impl Members {
     }
 
     /// Leadership is transferred to the member of that ID.
-    pub fn lead(&self, id: &InstanceId, member: u64) {
+    pub fn set_leader(&self, id: &InstanceId, member: u64) {
         locked(&self.leaders).insert(id.clone(), member);
     }
 
@@ -249,7 +249,7 @@ impl cetcd_runtime::Members for Members {
                 outdated: false,
                 started_with,
                 doubt: None,
-                shows: locked(&self.presented).get(&(instance.clone(), record.ordinal)).cloned(),
+                presents: locked(&self.presented).get(&(instance.clone(), record.ordinal)).cloned(),
                 shown: None,
                 trusted: None,
                 disk_bytes: 64 << 20,

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::{
     Global,
     keys::{on_host, show},
-    output::{Format, print, tell},
+    output::{Format, inform, print},
 };
 
 /// Accounts.
@@ -59,7 +59,7 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Fo
             let new = users::create_account(store, sealer, &name, SystemClock.now()).await;
             let new = new.context("no account was made")?;
             show(format, &new)?;
-            tell!("made the account {} with a key pair; the secret is not shown again", new.account);
+            inform!("made the account {} with a key pair; the secret is not shown again", new.account);
         }
         Accounts::List => {
             let all = users::list_accounts(store).await?;

@@ -19,7 +19,7 @@ use super::{
     change::{Wait, change},
     client::Client,
     create, names,
-    output::{Format, print, tell, text},
+    output::{Format, inform, print, text},
 };
 
 /// Names the file.
@@ -75,7 +75,7 @@ fn checked(client: &Client, apply: &Apply, format: Format) -> Result<Vec<Checked
         all.push(one);
     }
     if rows.is_empty() && format == Format::Table {
-        tell!("nothing differs");
+        inform!("nothing differs");
     } else {
         print(format, &Value::Array(data), &["instance", "field", "from", "to"], rows)?;
     }
@@ -127,7 +127,7 @@ fn check(client: &Client, document: Value, instances: &[Value]) -> Result<Checke
             let (id, in_force) = (text(&instance["InstanceId"]), in_force(client, instance)?);
             ensure!(in_force["Applied"] == true, "a change is under way; `cetcd wait {id} --for task` waits for it");
             for (path, command) in AT_CREATION.iter().filter(|(path, _)| document.pointer(path).is_some()) {
-                tell!("{id}: {} counts at the creation only; `{command}` changes it", &path[1..]);
+                inform!("{id}: {} counts at the creation only; `{command}` changes it", &path[1..]);
             }
             let plan = compare(&document, &in_force)?;
             plan.requests.iter().try_for_each(|(action, parameters)| client.check(action, parameters))?;

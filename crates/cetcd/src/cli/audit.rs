@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{
     Global,
     client::Client,
-    output::{Format, print, print_data, say, tell, text},
+    output::{Format, inform, print, print_data, say, text},
 };
 use crate::serve::AUDIT_FILE;
 
@@ -69,7 +69,7 @@ fn verify(global: &Global) -> Result<ExitCode> {
         }
     }
     for place in &checked.broken {
-        tell!("{place}: this record does not follow from the one before: something was changed or taken out here");
+        inform!("{place}: this record does not follow from the one before: something was changed or taken out here");
     }
     Ok(if checked.broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

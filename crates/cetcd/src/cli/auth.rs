@@ -13,7 +13,7 @@ use serde_json::{Map, Value, json};
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{Format, tell},
+    output::{Format, inform},
 };
 
 /// Where the password is read from before anybody is asked.
@@ -88,7 +88,7 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
     }
     change(client, "ModifyEtcdAttribute", id, &Value::Object(parameters), wait)?;
     if matches!(auth, Auth::Enable { .. }) {
-        tell!(
+        inform!(
             "clients of etcd's JSON gateway, such as Patroni, need a certificate that names no user from now on: \
              `cetcd credentials issue {id}`"
         );

@@ -16,7 +16,7 @@ use tokio::{
 };
 use tokio_util::sync::CancellationToken;
 
-use super::{Global, output::tell};
+use super::{Global, output::inform};
 use crate::{
     log, serve,
     settings::{Flags, Log, RecoveryPolicy},
@@ -43,7 +43,7 @@ pub fn serve(
         let mut hangup = signal(SignalKind::hangup())?;
         let had_terminal = io::stdin().is_terminal();
         tokio::spawn(async move {
-            let hung_up = async {
+            let hangup = async {
                 // Without a terminal it is how services are asked to read their files anew.
                 while hangup.recv().await.is_some() && (!had_terminal || io::stdin().is_terminal()) {
                     renewed.notify_one();
@@ -51,7 +51,7 @@ pub fn serve(
             };
             tokio::select! {
                 () = signalled => {}
-                () = hung_up => {}
+                () = hangup => {}
             }
             asked.cancel();
         });
@@ -126,7 +126,7 @@ fn let_others_finish() {}
 pub fn exec_session(program: &[OsString]) -> ExitCode {
     let Some((program, arguments)) = program.split_first() else { return ExitCode::from(2) };
     let error = cetcd_runtime::process::exec_session(program, arguments);
-    tell!("cetcd: cannot run {}: {error}", program.to_string_lossy());
+    inform!("cetcd: cannot run {}: {error}", program.to_string_lossy());
     ExitCode::from(127)
 }
 

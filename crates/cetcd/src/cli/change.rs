@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{
     client::Client,
     create::offered_versions,
-    output::{Format, say, set_outcome, tell, text},
+    output::{Format, inform, say, set_outcome, text},
 };
 
 /// Changes the number of members.
@@ -55,7 +55,7 @@ impl Wait {
 }
 
 /// Between two looks: under the service's limit of 20 requests a second.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// Resizes and waits.
 pub fn resize(client: &Client, resize: &Resize) -> Result<()> {
@@ -85,11 +85,11 @@ fn successor(client: &Client, id: &str) -> Result<Option<String>> {
     };
     let successor = newest(true);
     match (&successor, newest(false)) {
-        (Some(version), _) => tell!("{id} goes from {present} to {version}"),
-        (None, Some(version)) => tell!(
+        (Some(version), _) => inform!("{id} goes from {present} to {version}"),
+        (None, Some(version)) => inform!(
             "no installed version can follow {present}; {version} can be downloaded: cetcd upgrade {id} {version}"
         ),
-        (None, None) => tell!("{id} has {present}, and no version on offer can follow it"),
+        (None, None) => inform!("{id} has {present}, and no version on offer can follow it"),
     }
     Ok(successor.map(|version| version.to_string()))
 }
@@ -135,7 +135,7 @@ pub fn wait_with_bar(
     wait: &Wait,
     before: &Before,
     bar: &ProgressBar,
-    look: impl Fn(&ProgressBar) -> Result<()>,
+    poll: impl Fn(&ProgressBar) -> Result<()>,
 ) -> Result<()> {
     if wait.no_wait {
         return Ok(());
@@ -153,7 +153,7 @@ pub fn wait_with_bar(
         let line = format!("{instance} {trouble}");
         if line != said {
             if !line.trim().is_empty() {
-                bar.suspend(|| tell!("{}", line.trim_end()));
+                bar.suspend(|| inform!("{}", line.trim_end()));
             }
             said = line;
         }
@@ -165,8 +165,8 @@ pub fn wait_with_bar(
             let why = if trouble.is_empty() { String::new() } else { format!(", at {trouble}") };
             bail!("{id} is still being changed after {} s{why}; `cetcd tasks {id}` says how far it is", wait.timeout);
         }
-        look(bar)?;
-        std::thread::park_timeout(LOOK);
+        poll(bar)?;
+        std::thread::park_timeout(POLL_EVERY);
     }
 }
 
@@ -192,9 +192,9 @@ fn outcome(client: &Client, id: &str, ended: &[Value], took: Duration) -> Result
     let instance = client.names().get(id).map_or(id, String::as_str).to_owned();
     set_outcome(json!({ "InstanceId": instance, "Tasks": ended }));
     if ended.is_empty() {
-        tell!("{id}: it is as desired; no member had to be changed");
+        inform!("{id}: it is as desired; no member had to be changed");
     } else {
-        tell!("{id}: done after {:.1} s", took.as_secs_f64());
+        inform!("{id}: done after {:.1} s", took.as_secs_f64());
     }
     Ok(())
 }

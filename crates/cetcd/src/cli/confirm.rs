@@ -8,7 +8,7 @@ use serde_json::Value;
 
 use super::{
     client::Client,
-    output::{tell, text},
+    output::{inform, text},
 };
 
 /// Whether the request destroys something, and there is a person to ask. Scripts are not asked.
@@ -26,7 +26,7 @@ pub fn ask(client: &Client, endpoint: &str, action: &ActionInfo, parameters: &Va
         Some(id) => client.instance(id).map_or_else(|_| id.to_owned(), |instance| text(&instance["Name"])),
         None => texts.next().unwrap_or("yes").to_owned(),
     };
-    tell!("{} at {endpoint}: {}\nType {name} to continue:", action.name, action.doc.trim());
+    inform!("{} at {endpoint}: {}\nType {name} to continue:", action.name, action.doc.trim());
     let mut typed = String::new();
     io::stdin().read_line(&mut typed)?;
     ensure!(typed.trim() == name.trim(), "that is not {name}; nothing was changed. With --yes there is no question");

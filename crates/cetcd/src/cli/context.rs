@@ -14,7 +14,7 @@ use serde_json::{Value, json};
 use super::{
     Global,
     client::Client,
-    output::{print, tell},
+    output::{inform, print},
 };
 use crate::{
     serve::ADDRESS_FILE,
@@ -158,14 +158,14 @@ pub fn run(global: &Global, command: Contexts) -> Result<()> {
             let mut context = Context::unnamed(global)?;
             context.ca_file = context.ca_file.map(std::path::absolute).transpose()?;
             Client::of(&context, global)?.call("GetCallerIdentity", &json!({}))?;
-            tell!("{name} is {}; `cetcd context use {name}` makes it the default", context.endpoint);
+            inform!("{name} is {}; `cetcd context use {name}` makes it the default", context.endpoint);
             saved.contexts.insert(name, context);
         }
         Contexts::Use { name } => {
             if let Some(name) = &name {
                 ensure!(saved.contexts.contains_key(name), unknown(name));
                 if global.names_a_service() {
-                    tell!("CETCD_ENDPOINT and CETCD_DATA_DIR go before it: unset them, or say --context {name}");
+                    inform!("CETCD_ENDPOINT and CETCD_DATA_DIR go before it: unset them, or say --context {name}");
                 }
             }
             saved.current = name;

@@ -11,7 +11,7 @@ use serde_json::{Map, Value, json};
 
 use super::{
     client::Client,
-    output::{Format, items, print_data, say, tell, text},
+    output::{Format, inform, items, print_data, say, text},
 };
 
 /// Makes an instance.
@@ -58,7 +58,7 @@ pub struct Create {
 const DEFAULT_SIZE: u64 = 3;
 
 /// Between two looks at the progress: under the service's limit of 20 requests a second.
-const LOOK: Duration = Duration::from_millis(150);
+const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Makes the instance and waits.
 pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
@@ -68,7 +68,7 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let id = text(&answer["InstanceId"]);
     if !create.no_wait {
         watch(client, &id, Duration::from_secs(create.timeout))?;
-        tell!("{id} runs after {:.1} s", began.elapsed().as_secs_f64());
+        inform!("{id} runs after {:.1} s", began.elapsed().as_secs_f64());
     }
     match format {
         Format::Table => say!("{id}")?,
@@ -170,7 +170,7 @@ pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
                 limit.as_secs()
             );
         }
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_EVERY);
     }
 }
 
@@ -183,7 +183,7 @@ struct Display {
 
 impl Display {
     fn new(id: &str) -> Self {
-        tell!("making {id}");
+        inform!("making {id}");
         let all = std::io::stderr().is_terminal().then(MultiProgress::new);
         Self { lines: Vec::new(), all, said: Vec::new() }
     }
@@ -208,7 +208,7 @@ impl Display {
                     if state == "success" { bar.finish_with_message(line) } else { bar.set_message(line) }
                 }
                 None if state != "pending" && !self.said.contains(&line) => {
-                    tell!("  {line}");
+                    inform!("  {line}");
                     self.said.push(line);
                 }
                 None => {}

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{self, Format, print, print_data, say, tell, text},
+    output::{self, Format, inform, print, print_data, say, text},
 };
 use crate::system::{private_dir, write_private};
 
@@ -157,7 +157,7 @@ fn revoke(client: &Client, id: &str, serial: &str, format: Format) -> Result<()>
         );
     }
     say!("{serial} is revoked; connections from before end by {}", text(&answer["ConnectionsEndBy"]))?;
-    tell!("connections that go to a member directly, not through the endpoint, last until that member restarts");
+    inform!("connections that go to a member directly, not through the endpoint, last until that member restarts");
     Ok(())
 }
 
@@ -177,7 +177,7 @@ fn rotate(client: &Client, rotate: &Rotate) -> Result<()> {
     }
     change(client, "RotateEtcdCredentials", &rotate.id, &parameters, &rotate.wait)?;
     if !rotate.end_overlap && rotate.overlap != Some(0) {
-        tell!(
+        inform!(
             "give the new credentials to clients, and restart those that read them only when they start; the former ones \
              are good until the overlap ends"
         );

@@ -134,7 +134,7 @@ fn limits(settings: &Settings) -> Result<Found> {
 }
 
 fn space(settings: &Settings, dir: &Path) -> Result<Found> {
-    let all = cetcd_runtime::process::look(&disks::places(settings, dir));
+    let all = cetcd_runtime::process::measure(&disks::places(settings, dir));
     let least = all.iter().map(|disk| disk.room.free).min().context("no file system could be examined")?;
     match all.iter().filter_map(|disk| disk.trouble(settings.monitor.low_disk())).max_by_key(|(severity, _)| *severity)
     {

@@ -12,7 +12,7 @@ use super::{
     client::{Client, Error},
     follow::repeat,
     names::instances,
-    output::{Format, print, print_streamed, say, tell, text},
+    output::{Format, inform, print, print_streamed, say, text},
     status::print_health,
 };
 
@@ -51,7 +51,7 @@ pub struct Delete {
 }
 
 /// Between two looks: under the service's limit of 20 requests a second.
-const LOOK: Duration = Duration::from_millis(150);
+const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Prints every instance.
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
@@ -162,8 +162,8 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
         if began.elapsed() > Duration::from_secs(delete.timeout) {
             bail!("{} is still being deleted after {} s; `cetcd tasks` says how far it is", delete.id, delete.timeout);
         }
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_EVERY);
     }
-    tell!("{} is gone after {:.1} s", delete.id, began.elapsed().as_secs_f64());
+    inform!("{} is gone after {:.1} s", delete.id, began.elapsed().as_secs_f64());
     Ok(())
 }

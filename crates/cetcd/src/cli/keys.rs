@@ -11,7 +11,7 @@ use serde_json::json;
 
 use super::{
     Global,
-    output::{Format, print, print_data, say, tell},
+    output::{Format, inform, print, print_data, say},
 };
 use crate::state;
 
@@ -89,7 +89,7 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Keys, format: Format
             let new = keys::create_key(store, sealer, accounts::ROOT_ACCOUNT, &user, now).await;
             let new = new.context("no key pair was made")?;
             show(format, &new)?;
-            tell!("made a key pair for user {}; the secret is not shown again", new.user);
+            inform!("made a key pair for user {}; the secret is not shown again", new.user);
         }
         Keys::List => {
             let all = keys::list_keys(store).await?;

@@ -10,7 +10,7 @@ use serde_json::json;
 use super::{
     Global,
     client::Client,
-    output::{Format, print, tell, text},
+    output::{Format, inform, print, text},
 };
 use crate::{bundle, serve};
 
@@ -60,7 +60,7 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
         Bundle::Import { file } => {
             let dir = settings.etcd.dir()?;
             let new = bundle::import(file, &dir)?;
-            tell!(
+            inform!(
                 "new versions in {}: {}. The service reads new advisories at its next start",
                 dir.display(),
                 new.len()
@@ -76,7 +76,7 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
             let runtime = tokio::runtime::Builder::new_current_thread().build()?;
             let found =
                 versions.iter().map(|version| Ok((version.clone(), runtime.block_on(installer.install(version))?)));
-            tell!("packing {}", file.display());
+            inform!("packing {}", file.display());
             bundle::export(file, &found.collect::<Result<Vec<_>>>()?, with)?;
             versions
         }

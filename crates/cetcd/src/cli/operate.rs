@@ -8,11 +8,11 @@ use serde_json::json;
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{items, tell},
+    output::{inform, items},
 };
 
 /// Between two looks at whether a pause is in force.
-const LOOK: Duration = Duration::from_millis(100);
+const POLL_EVERY: Duration = Duration::from_millis(100);
 /// A step that has begun is completed before a pause, and the longest take minutes.
 const LONGEST_STEP: Duration = Duration::from_secs(600);
 
@@ -72,13 +72,13 @@ pub fn run(client: &Client, command: &Operate) -> Result<()> {
         Operate::Pause { id, note } => {
             client.call("PauseEtcdInstance", &json!({ "InstanceId": id, "Note": note }))?;
             until_paused(client, id, true)?;
-            tell!("{id} is paused: nothing is healed until `cetcd resume {id}`");
+            inform!("{id} is paused: nothing is healed until `cetcd resume {id}`");
             Ok(())
         }
         Operate::Resume { id } => {
             client.call("ResumeEtcdInstance", &json!({ "InstanceId": id }))?;
             until_paused(client, id, false)?;
-            tell!("{id} is managed again");
+            inform!("{id} is managed again");
             Ok(())
         }
     }
@@ -87,20 +87,20 @@ pub fn run(client: &Client, command: &Operate) -> Result<()> {
 /// Waits until the controller itself says so.
 fn until_paused(client: &Client, id: &str, is_paused: bool) -> Result<()> {
     let began = Instant::now();
-    for look in 0.. {
+    for poll in 0.. {
         let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": id }))?;
         if items(&health["Conditions"]).iter().any(|one| one["Type"] == "Managed" && one["Holds"] == false) == is_paused
         {
             break;
         }
-        if look == 10 {
-            tell!("waiting for the step that is under way");
+        if poll == 10 {
+            inform!("waiting for the step that is under way");
         }
         ensure!(
             began.elapsed() < LONGEST_STEP,
             "the request is accepted and not in force yet; `cetcd status {id}` says why"
         );
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_EVERY);
     }
     Ok(())
 }

@@ -69,11 +69,11 @@ macro_rules! say {
 }
 
 /// A line for the person before the screen, as [`note`] prints it.
-macro_rules! tell {
+macro_rules! inform {
     ($($text:tt)*) => { $crate::cli::output::note(format_args!($($text)*)) };
 }
 
-pub(crate) use {say, tell};
+pub(crate) use {inform, say};
 
 /// How data is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]

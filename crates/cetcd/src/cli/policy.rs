@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use super::{
     client::Client,
-    output::{Format, print, tell, text},
+    output::{Format, inform, print, text},
 };
 
 /// Policies that take backups.
@@ -71,19 +71,19 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
             let hourly = json!({ "BackupInterval": 3600, "MaxBackupCount": 24 });
             client.call("CreateEtcdSnapshotPolicy", &published(settings, hourly))?;
             retention(client, settings)?;
-            tell!("{}: policy {} is made", settings.id, settings.name);
+            inform!("{}: policy {} is made", settings.id, settings.name);
             Ok(())
         }
         Policies::Modify(settings) => {
             let wanted = published(settings, present(client, settings)?);
             client.call("ModifyEtcdSnapshotPolicy", &wanted)?;
             retention(client, settings)?;
-            tell!("{}: policy {} is changed", settings.id, settings.name);
+            inform!("{}: policy {} is changed", settings.id, settings.name);
             Ok(())
         }
         Policies::Delete { id, name } => {
             client.call("DeleteEtcdSnapshotPolicy", &json!({ "InstanceId": id, "SnapshotPolicyName": name }))?;
-            tell!("{id}: policy {name} is deleted; its snapshots stay");
+            inform!("{id}: policy {name} is deleted; its snapshots stay");
             Ok(())
         }
     }

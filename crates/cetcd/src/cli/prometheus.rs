@@ -14,7 +14,7 @@ use super::{
     Global,
     change::{Wait, change},
     client::{Client, Error},
-    output::{Format, print, print_data, say, tell, text},
+    output::{Format, inform, print, print_data, say, text},
 };
 
 /// Prometheus instances.
@@ -70,7 +70,7 @@ pub enum Prometheus {
 }
 
 /// Between two looks: under the service's limit of 20 requests a second.
-const LOOK: Duration = Duration::from_millis(200);
+const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// How long a deletion may take.
 const GONE_WITHIN: Duration = Duration::from_secs(60);
@@ -158,13 +158,13 @@ fn delete(client: &Client, id: &str) -> Result<()> {
     loop {
         let answer = client.call("DescribeEtcdPrometheus", &json!({ "PrometheusIds": [id] }))?;
         if answer["Prometheus"].as_array().is_none_or(Vec::is_empty) {
-            tell!("{id} is gone after {:.1} s", began.elapsed().as_secs_f64());
+            inform!("{id} is gone after {:.1} s", began.elapsed().as_secs_f64());
             return Ok(());
         }
         if began.elapsed() > GONE_WITHIN {
             bail!("{id} is still being deleted after {} s", GONE_WITHIN.as_secs());
         }
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_EVERY);
     }
 }
 

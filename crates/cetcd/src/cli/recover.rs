@@ -7,7 +7,7 @@ use super::{
     Global,
     change::{Wait, change},
     client::Client,
-    output::{print, tell, text},
+    output::{inform, print, text},
 };
 
 /// Lets a cluster that has lost its quorum for good continue with the best of its survivors.
@@ -40,7 +40,7 @@ pub fn recover(client: &Client, recover: &Recover, global: &Global) -> Result<()
         bail!("{} cannot be recovered so: {}", recover.id, text(&report["Reason"]));
     }
     if !global.yes {
-        tell!(
+        inform!(
             "{}\nwhat was written after that time is lost; `cetcd recover {} --yes` does it",
             text(&report["Reason"]),
             recover.id
@@ -55,6 +55,6 @@ pub fn protect(client: &Client, protect: &Protect) -> Result<()> {
     let action =
         if protect.off { "DisableEtcdInstanceDeletionProtection" } else { "EnableEtcdInstanceDeletionProtection" };
     client.call(action, &json!({ "InstanceId": protect.id }))?;
-    tell!("{} {} be deleted", protect.id, if protect.off { "can" } else { "cannot" });
+    inform!("{} {} be deleted", protect.id, if protect.off { "can" } else { "cannot" });
     Ok(())
 }

@@ -11,7 +11,7 @@ use super::{
     client::Client,
     doctor::{self, Doctor},
     names,
-    output::{items, print, tell, text},
+    output::{inform, items, print, text},
 };
 use crate::bundle::Archive;
 
@@ -45,7 +45,7 @@ pub fn run(global: &Global, report: &Report) -> Result<()> {
     let mut archive = Archive::create(&report.file)?;
     let mut add = |name: &str, part: Result<Value>| {
         let part = part.unwrap_or_else(|error| {
-            tell!("{name} is missing: {error:#}");
+            inform!("{name} is missing: {error:#}");
             json!({ "Error": format!("{error:#}") })
         });
         archive.add(&format!("{name}.json"), 0o600, &serde_json::to_vec_pretty(&part)?)
@@ -59,7 +59,7 @@ pub fn run(global: &Global, report: &Report) -> Result<()> {
             add("instances", Ok(json!(instances)))?;
             for instance in &instances {
                 let id = text(&instance["InstanceId"]);
-                tell!("reading {id}");
+                inform!("reading {id}");
                 let about = json!({ "InstanceId": id });
                 for (name, action) in PARTS {
                     add(&format!("{id}/{name}"), client.call(action, &about))?;

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{
     Global, change,
     client::Client,
-    output::{Format, print, say, tell, text},
+    output::{Format, inform, print, say, text},
     stored,
 };
 
@@ -115,7 +115,7 @@ pub struct Restore {
 }
 
 /// Between two looks: under the service's limit of 20 requests a second.
-const LOOK: Duration = Duration::from_millis(150);
+const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Runs one of them.
 pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
@@ -125,15 +125,15 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
         Snapshots::List { id } => list(&Client::open(global)?, id, format),
         Snapshots::Delete { id, name } => {
             Client::open(global)?.call("DeleteEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": name }))?;
-            tell!("{id}: snapshot {name} is deleted");
+            inform!("{id}: snapshot {name} is deleted");
             Ok(())
         }
         Snapshots::Share { id, name, accounts } => {
             let wanted = json!({ "InstanceId": id, "SnapshotName": name, "AccountIds": accounts });
             Client::open(global)?.call("ShareEtcdSnapshot", &wanted)?;
             match accounts.join(", ") {
-                nobody if nobody.is_empty() => tell!("{id}: snapshot {name} is shared with no other account"),
-                all => tell!("{id}: snapshot {name} may be restored into new instances by {all}"),
+                accounts if accounts.is_empty() => inform!("{id}: snapshot {name} is shared with no other account"),
+                all => inform!("{id}: snapshot {name} may be restored into new instances by {all}"),
             }
             Ok(())
         }
@@ -176,7 +176,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
         let (state, message) = (text(&backup["State"]), text(&backup["FailedMsg"]));
         let line = if message.is_empty() { state.clone() } else { format!("{state}: {message}") };
         if line != said {
-            bar.suspend(|| tell!("  {line}"));
+            bar.suspend(|| inform!("  {line}"));
             said = line;
         }
         show(&bar, &backup);
@@ -187,7 +187,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
                 let bytes = backup["Size"].as_u64().unwrap_or_default();
                 #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
                 let rate = bytes as f64 / seconds.max(0.001) / 1e6;
-                tell!("{id}: {name} has {bytes} bytes at revision {}, {rate:.1} MB/s", text(&backup["Revision"]));
+                inform!("{id}: {name} has {bytes} bytes at revision {}, {rate:.1} MB/s", text(&backup["Revision"]));
                 return print(format, &backup, &[], vec![vec![name.clone()]]);
             }
             "failed" => bail!("the snapshot failed: {message}"),
@@ -196,7 +196,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
         if began.elapsed() > Duration::from_secs(create.timeout) {
             bail!("{name} is still {state} after {} s; `cetcd snapshot list {id}` says how far it is", create.timeout);
         }
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_EVERY);
     }
 }
 
@@ -271,7 +271,7 @@ fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) ->
         let backup = one(client, id, name)?;
         match text(&backup["ProofState"]).as_str() {
             "passed" => {
-                tell!("{id}: {name} was restored and compared in {} ms", text(&backup["ProofMillis"]));
+                inform!("{id}: {name} was restored and compared in {} ms", text(&backup["ProofMillis"]));
                 return print(format, &backup, &[], vec![vec![name.to_owned()]]);
             }
             "failed" => bail!("{name} does not restore: {}", text(&backup["ProofMsg"])),
@@ -280,6 +280,6 @@ fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) ->
         if began.elapsed() > Duration::from_secs(timeout) {
             bail!("the restore test of {name} has not ended within {timeout} s; restore tests run one at a time");
         }
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_EVERY);
     }
 }

@@ -14,7 +14,7 @@ use super::{
     client::Client,
     members::print_members,
     names::instances,
-    output::{Format, print, print_data, say, tell, text},
+    output::{Format, inform, print, print_data, say, text},
 };
 
 /// Shows how instances are.
@@ -50,7 +50,7 @@ enum State {
 }
 
 /// Between two looks: under the service's limit of 20 requests a second.
-const LOOK: Duration = Duration::from_millis(250);
+const POLL_EVERY: Duration = Duration::from_millis(250);
 
 /// The most urgent first; what is well comes last.
 const SEVERITIES: [&str; 4] = ["critical", "warning", "info", ""];
@@ -90,7 +90,7 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
     let unwell = all.iter().filter(|one| one["Health"]["Healthy"] != true).count();
     print(format, &Value::Array(all.clone()), &["name", "id", "status", "urgency", "health"], rows)?;
     if format == Format::Table {
-        tell!("{} of {} are well; `cetcd status NAME` says more of one", all.len() - unwell, all.len());
+        inform!("{} of {} are well; `cetcd status NAME` says more of one", all.len() - unwell, all.len());
     }
     Ok(())
 }
@@ -153,12 +153,12 @@ fn last_backup(backups: &Value) -> String {
     let Some(last) = done.max_by_key(|backup| text(&backup["RequestedAt"])) else {
         return "there is no backup yet".to_owned();
     };
-    let proof = match last["ProofState"].as_str() {
+    let verification = match last["ProofState"].as_str() {
         Some("passed") => "it passed its restore test",
         Some("failed") => "it did NOT pass its restore test",
         _ => "its restore test is still to come",
     };
-    format!("last backup: {} of {}; {proof}", text(&last["Name"]), text(&last["RequestedAt"]))
+    format!("last backup: {} of {}; {verification}", text(&last["Name"]), text(&last["RequestedAt"]))
 }
 
 /// Waits, and says at the end what kept it where that was in vain.
@@ -170,7 +170,7 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
         if began.elapsed() > Duration::from_secs(wait.timeout) {
             bail!("{} is not there after {} s: {missing}; `cetcd status {}` says more", wait.id, wait.timeout, wait.id);
         }
-        std::thread::park_timeout(LOOK);
+        std::thread::park_timeout(POLL_EVERY);
     }
 }
 

@@ -18,7 +18,7 @@ use clap::Subcommand;
 
 use super::{
     Global,
-    output::{say, tell},
+    output::{inform, say},
 };
 use crate::{
     copies, serve,
@@ -84,14 +84,14 @@ async fn backup(dir: &Path, file: &Path, with_key: bool) -> Result<()> {
     let instances = state.store.range(INSTANCES).await?.entries.len();
     state.store.close().await?;
     say!("{}", file.display())?;
-    tell!("the store at revision {revision}, with {instances} instances; its secrets are sealed");
+    inform!("the store at revision {revision}, with {instances} instances; its secrets are sealed");
     if with_key {
         let key = key_file_of(file);
         MasterKey::load_present(dir.join(KEY_FILE))?.save(&key)?;
         say!("{}", key.display())?;
-        tell!("the key opens all of them: keep it in another place than the copy");
+        inform!("the key opens all of them: keep it in another place than the copy");
     }
-    tell!("to bring it back: cetcd --data-dir DIR store restore {}", file.display());
+    inform!("to bring it back: cetcd --data-dir DIR store restore {}", file.display());
     Ok(())
 }
 
@@ -103,7 +103,7 @@ async fn restore(dir: &Path, file: &Path, key: Option<PathBuf>) -> Result<()> {
     };
     let found = recover::search(&[file.to_owned()], &keys);
     for (path, reason) in &found.useless {
-        tell!("{}: {reason}", path.display());
+        inform!("{}: {reason}", path.display());
     }
     let source = found.sources.first();
     let source = source.with_context(|| format!("{} cannot be brought back; nothing was changed", file.display()))?;
@@ -117,7 +117,7 @@ async fn recover(dir: &Path, files: &[PathBuf], config: Option<&Path>) -> Result
         && let Ok(state) = state::open_present(&dir.path).await
     {
         state.store.close().await?;
-        tell!("nothing is lost: the store in {} is whole, and its key is there", dir.path.display());
+        inform!("nothing is lost: the store in {} is whole, and its key is there", dir.path.display());
         return Ok(());
     }
     let settings = serve::settings(config, Flags { data_dir: Some(dir.path.clone()), ..Flags::default() })?;
@@ -133,14 +133,14 @@ async fn recover(dir: &Path, files: &[PathBuf], config: Option<&Path>) -> Result
                 found.sources = sources;
                 found.useless.extend(useless);
             }
-            Err(error) => tell!("the copies beside the backups cannot be read: {error:#}"),
+            Err(error) => inform!("the copies beside the backups cannot be read: {error:#}"),
         }
     }
     for (path, reason) in &found.useless {
-        tell!("{} is of no use: {reason}", path.display());
+        inform!("{} is of no use: {reason}", path.display());
     }
     if let Some(source) = found.sources.first() {
-        tell!("the newest that opens is {}, at revision {}", source.store.display(), source.revision);
+        inform!("the newest that opens is {}, at revision {}", source.store.display(), source.revision);
         put_in_place(&dir.path, Some(source), None).await?;
     } else {
         let key = keys.iter().find(|key| MasterKey::load_present(key).is_ok());
@@ -151,9 +151,9 @@ async fn recover(dir: &Path, files: &[PathBuf], config: Option<&Path>) -> Result
                 dir.path.display()
             )
         };
-        tell!("there is no copy of the store; an empty one begins, under the key in {}", key.display());
+        inform!("there is no copy of the store; an empty one begins, under the key in {}", key.display());
         put_in_place(&dir.path, None, Some(key)).await?;
-        tell!("`cetcd snapshot adopt ID` makes the backups of an instance known again, from which a new one is made");
+        inform!("`cetcd snapshot adopt ID` makes the backups of an instance known again, from which a new one is made");
     }
     report(&dir.path).await
 }
@@ -161,10 +161,10 @@ async fn recover(dir: &Path, files: &[PathBuf], config: Option<&Path>) -> Result
 async fn put_in_place(dir: &Path, source: Option<&Source>, key: Option<&Path>) -> Result<()> {
     let now = SystemClock.now();
     let stamp = format!("{}-{:03}", now.strftime("%Y%m%dT%H%M%SZ"), now.subsec_millisecond());
-    let aside = dir.join("lost-stores").join(stamp);
-    let moved = recover::put_in_place(dir, source, key, &aside).await?;
+    let quarantined = dir.join("lost-stores").join(stamp);
+    let moved = recover::put_in_place(dir, source, key, &quarantined).await?;
     if !moved.is_empty() {
-        tell!("what was there is kept in {}", aside.display());
+        inform!("what was there is kept in {}", quarantined.display());
     }
     Ok(())
 }
@@ -188,10 +188,10 @@ async fn report(dir: &Path) -> Result<()> {
         let found = members_of(dir, &instance.id);
         say!("{}  {}", instance.id, instance.spec.name)?;
         if status.may_have_formed && !instance.spec.deleting {
-            tell!("  it was being created when the copy was made; that goes on, unless clients used it since");
+            inform!("  it was being created when the copy was made; that goes on, unless clients used it since");
         }
         if found != recorded {
-            tell!(
+            inform!(
                 "  its members changed after the copy was made: {recorded:?} are on record, and {found:?} in {}/runtime/members/{}. \
                  None is removed for that; `cetcd get {1}` says what does not fit",
                 dir.display(),
@@ -201,14 +201,14 @@ async fn report(dir: &Path) -> Result<()> {
         known.push(instance.id);
     }
     for id in all_with_members(dir).iter().filter(|id| !known.contains(id)) {
-        tell!(
+        inform!(
             "{id} is not in the store: it was made after the copy. Its members go on and are left alone; their data is in \
              {}/runtime/members/{id}",
             dir.display()
         );
     }
     state.store.close().await?;
-    tell!("{} instances are known; start `cetcd serve`, which takes their members over as they run", known.len());
+    inform!("{} instances are known; start `cetcd serve`, which takes their members over as they run", known.len());
     Ok(())
 }
 

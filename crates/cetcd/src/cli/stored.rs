@@ -17,7 +17,7 @@ use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
     Global,
-    output::{say, tell},
+    output::{inform, say},
 };
 use crate::{state, storage};
 
@@ -78,7 +78,7 @@ pub fn download(global: &Global, download: &Download) -> Result<()> {
 /// Checks every bit of a snapshot.
 pub fn verify(global: &Global, verify: &Verify) -> Result<()> {
     read(global, &verify.which, async |backups, snapshot, progress| backups.verify(&snapshot, &progress).await)?;
-    tell!("{}: {} is whole", verify.which.id, verify.which.name);
+    inform!("{}: {} is whole", verify.which.id, verify.which.name);
     Ok(())
 }
 
@@ -104,7 +104,7 @@ pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
                     "nothing is stored of {id} that could be read; the log above says what was found, if anything was"
                 );
             }
-            tell!("{id}: {new} snapshots are known now, {known} were before");
+            inform!("{id}: {new} snapshots are known now, {known} were before");
         }
         Ok(())
     })

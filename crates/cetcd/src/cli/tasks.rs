@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{
     client::Client,
-    output::{Format, print, tell, text},
+    output::{Format, inform, print, text},
 };
 
 /// Lists tasks, the newest first.
@@ -29,7 +29,7 @@ pub struct Cancel {
 pub fn cancel(client: &Client, cancel: &Cancel) -> Result<()> {
     let answer = client.call("CancelEtcdTask", &json!({ "TaskID": cancel.task }))?;
     let back = text(&answer["TaskID"]);
-    tell!("{} is cancelled; the task {back} brings the instance back to what it was before", cancel.task);
+    inform!("{} is cancelled; the task {back} brings the instance back to what it was before", cancel.task);
     Ok(())
 }
 

@@ -39,7 +39,7 @@ fn a_person_decides_about_a_lost_quorum_unless_it_is_set_otherwise() {
 }
 
 #[test]
-fn keys_are_nobodys_to_read_unless_that_is_set() {
+fn keys_are_no_ones_to_read_unless_that_is_set() {
     let keys =
         |vars: &[(&str, &str)]| load(None, environment(vars), Flags::default()).map(|settings| settings.console.keys);
     assert_eq!(keys(&[]).unwrap(), KeyAccess::Off);
@@ -140,7 +140,7 @@ fn one_key_of_the_bucket_without_the_other_is_refused() {
 }
 
 #[test]
-fn a_file_that_cannot_be_read_is_told_of_without_what_stands_in_it() {
+fn a_file_that_cannot_be_read_is_reported_without_what_stands_in_it() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("cetcd.toml");
     for bad in ["hunter2", "[\"hunter2\"]", "\"hunter2", "4711"] {

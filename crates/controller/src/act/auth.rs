@@ -38,7 +38,7 @@ pub(super) async fn set_root_password(world: &World, subject: &Subject<'_>) -> R
 }
 
 /// Whether it is on record that this generation's change of authentication may have been applied. Where not, that is
-/// recorded, and the next turn applies it: after a crash in between it is unknown whether it was, and a task that may have
+/// recorded, and the next reconciliation applies it: after a crash in between it is unknown whether it was, and a task that may have
 /// changed authentication must not be cancelled as one that did not.
 async fn is_announced(world: &World, subject: &Subject<'_>) -> Result<bool> {
     let (generation, status) = (subject.instance.value.generation, &subject.status.value);

@@ -29,7 +29,7 @@ pub(super) async fn serve(
 ///
 /// Clients are held back for `longest` at the most. Where the change ends the member that serves at `leaving`, they go on as
 /// soon as it has said goodbye to them, which is long before its process ends.
-pub(super) async fn at_rest(
+pub(super) async fn while_paused(
     world: &World,
     subject: &Subject<'_>,
     longest: Duration,

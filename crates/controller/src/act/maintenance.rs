@@ -47,7 +47,7 @@ pub(super) async fn snapshot_for_change(world: &World, subject: &Subject<'_>, or
         Some(record) if record.value.origin == origin && record.value.is_good() => return Ok(record.value),
         // Its name is free once it is gone.
         Some(record) if record.value.deleting => return Err(being_removed(&name)),
-        // Given up by an earlier try of the same change: tried again, since the change waits for it.
+        // Abandoned by an earlier try of the same change: tried again, since the change waits for it.
         Some(record) => record,
         None => {
             let object = Snapshot::draw_object(world.entropy.as_ref());

@@ -93,11 +93,11 @@ async fn without_requests(
     change: impl Future<Output = Result<()>>,
 ) -> Result<()> {
     let leaving = subject.status.value.member(ordinal).map(|record| record.client);
-    endpoint::at_rest(world, subject, LONGEST, leaving, change).await
+    endpoint::while_paused(world, subject, LONGEST, leaving, change).await
 }
 
 /// Restarts a member that is to leave, so that its clients go to another. One of two voters is missed from its end to its
-/// start: nothing is looked at in between.
+/// start: nothing is observed in between.
 pub(super) async fn move_clients(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
     end(world, subject, ordinal).await?;
     start_members(world, subject, &[ordinal], Start::Existing).await
@@ -118,7 +118,7 @@ pub(super) async fn roll(world: &World, subject: &Subject<'_>, ordinal: u32) -> 
             record.moved_from = Some(record.run.version.clone());
         }
         record.run = wanted;
-        // A change that was taken back meanwhile must not restart anybody: etcd's data goes forward only.
+        // A change that was reverted meanwhile must not restart anybody: etcd's data goes forward only.
         let txn = subject.unless_changed().then(records::put_status(&instance.id, &status));
         settled(world.store.txn(txn).await?.succeeded, "what is wanted")?;
     }

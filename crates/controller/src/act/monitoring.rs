@@ -14,15 +14,15 @@ use super::{Subject, required, write_status};
 use crate::{Error, Result, World, observe::target};
 
 /// The series that every etcd since 3.1 exposes, whatever it does.
-const PROOF_OF_ETCD: &str = "etcd_server_has_leader";
+const METRIC_OF_ETCD: &str = "etcd_server_has_leader";
 
 /// Reads every member's metrics, unless that was done, and sees the Prometheus that is wanted read them, and the one
-/// before no longer. Setting them up is the part of their own keepers: here it is only waited for.
+/// before no longer. Setting them up is the part of their own controllers: here it is only waited for.
 pub(super) async fn start(world: &World, subject: &Subject<'_>) -> Result<()> {
     let (instance, now) = (&subject.instance.value, world.clock.now());
     let mut status = subject.status.value.clone();
     if status.monitored_at.is_none() {
-        prove(world, subject).await?;
+        verify(world, subject).await?;
         status.monitored_at = Some(now);
     }
     let wanted = wanted_by(instance);
@@ -38,14 +38,18 @@ pub(super) async fn start(world: &World, subject: &Subject<'_>) -> Result<()> {
     write_status(world, subject, &status).await
 }
 
-async fn prove(world: &World, subject: &Subject<'_>) -> Result<()> {
+async fn verify(world: &World, subject: &Subject<'_>) -> Result<()> {
     let instance = &subject.instance.value;
     let certificates = subject.certificates.map(Arc::as_ref);
     try_join_all(subject.status.value.members.iter().map(|member| async move {
         let name = instance.id.member_name(member.ordinal);
         let target = required(target(instance, member.client, certificates), "the certificates")?;
         let text = world.admin.metrics(&target).await?;
-        if text.contains(PROOF_OF_ETCD) { Ok(()) } else { Err(Error::Metrics { member: name, metric: PROOF_OF_ETCD }) }
+        if text.contains(METRIC_OF_ETCD) {
+            Ok(())
+        } else {
+            Err(Error::Metrics { member: name, metric: METRIC_OF_ETCD })
+        }
     }))
     .await?;
     Ok(())
@@ -57,7 +61,7 @@ async fn be_watched(world: &World, instance: &Instance, status: &Status, id: &st
         Seen::Status(seen) => seen,
         Seen::Unseen => return Err(soon()),
         // One that is not there is not waited for: it is accepted only where it is, so it went since, or an earlier
-        // release took it without asking. A condition goes on telling of it.
+        // release took it without asking. A condition goes on reporting it.
         Seen::Absent => return Ok(()),
     };
     match watched(id, &seen, &instance.id, status.members.len(), world.clock.now()) {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use cetcd_backup::restore::DEFAULT_BUMP;
 use cetcd_core::{
     EtcdVersion,
-    backup::{Drill, Origin, Snapshot, SnapshotState},
+    backup::{Origin, RestoreTestReport, Snapshot, SnapshotState},
     instance::Restore,
     plan::restore::next_try,
     reason::{Fact, Reason},
@@ -197,7 +197,8 @@ async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: 
     }
     let txn = release(world, restore, txn, |snapshot| {
         if error.cause == Cause::Damaged {
-            snapshot.drill = Some(Drill { at: now, passed: false, message: error.to_string(), millis: 0 });
+            snapshot.restore_test =
+                Some(RestoreTestReport { at: now, passed: false, message: error.to_string(), millis: 0 });
         }
     });
     let txn = txn.await?;
@@ -283,7 +284,7 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     if may_begin && hashes.windows(2).any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1) {
         return begin_again(world, subject, begun(subject)?).await;
     }
-    // Where one has compacted further than another the hashes say nothing: the next look finds them alike.
+    // Where one has compacted further than another the hashes say nothing: the next observation finds them alike.
     if hashes.windows(2).any(|pair| pair[0] != pair[1]) {
         return Err(unfit(format!("its members do not hold the same keys at revision {lowest}: {hashes:?}")));
     }

@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     InstanceId,
-    backup::{Drill, Policy, Snapshot},
+    backup::{Policy, RestoreTestReport, Snapshot},
 };
 use jiff::Timestamp;
 use prometheus_client::{
@@ -11,17 +11,19 @@ use prometheus_client::{
     registry::Registry,
 };
 
-/// Metrics of backups. Three series an instance tell when its newest good and its newest proved backup are from, and
+use crate::metrics::FORMER_NAME;
+
+/// Metrics of backups. Three series an instance tell when its newest good and its newest verified backup are from, and
 /// when the next is due; the others are few.
 #[derive(Clone)]
 pub struct BackupMetrics {
     snapshots: Family<OutcomeLabel, Counter>,
     bytes: Counter,
     seconds: Histogram,
-    drills: Family<OutcomeLabel, Counter>,
-    drill_seconds: Histogram,
+    restore_tests: Family<OutcomeLabel, Counter>,
+    restore_test_seconds: Histogram,
     newest: Family<InstanceLabel, Gauge>,
-    proved: Family<InstanceLabel, Gauge>,
+    verified: Family<InstanceLabel, Gauge>,
     due: Family<InstanceLabel, Gauge>,
 }
 
@@ -44,10 +46,10 @@ impl Default for BackupMetrics {
             snapshots: Family::default(),
             bytes: Counter::default(),
             seconds: Histogram::new(BOUNDS),
-            drills: Family::default(),
-            drill_seconds: Histogram::new(BOUNDS),
+            restore_tests: Family::default(),
+            restore_test_seconds: Histogram::new(BOUNDS),
             newest: Family::default(),
-            proved: Family::default(),
+            verified: Family::default(),
             due: Family::default(),
         }
     }
@@ -60,23 +62,25 @@ impl BackupMetrics {
         registry.register("snapshots", "Tries to take a snapshot, by outcome", self.snapshots.clone());
         registry.register("snapshot_bytes", "Bytes of the snapshots that were taken", self.bytes.clone());
         registry.register("snapshot_duration_seconds", "How long a try to take one took", self.seconds.clone());
-        registry.register("drills", "Restore tests of backups, by outcome", self.drills.clone());
+        registry.register("drills", FORMER_NAME, self.restore_tests.clone());
+        registry.register("drill_duration_seconds", FORMER_NAME, self.restore_test_seconds.clone());
+        registry.register("restore_tests", "Restore tests of backups, by outcome", self.restore_tests.clone());
         registry.register(
-            "drill_duration_seconds",
+            "restore_test_duration_seconds",
             "How long restoring took until it served",
-            self.drill_seconds.clone(),
+            self.restore_test_seconds.clone(),
         );
         let help = "When the newest good backup of an instance is from, Unix time; 0 where there is none";
         registry.register("newest_good_timestamp_seconds", help, self.newest.clone());
         let help = "When the newest backup of an instance that passed a restore test is from, Unix time; 0 where there is none";
-        registry.register("newest_proved_timestamp_seconds", help, self.proved.clone());
+        registry.register("newest_proved_timestamp_seconds", help, self.verified.clone());
         let help =
             "When the next backup of an instance has to be there at the latest, Unix time; absent without a policy";
         registry.register("due_timestamp_seconds", help, self.due.clone());
         // There from the beginning: a rate of what appears with its first event misses that event.
         for good in [true, false] {
             self.snapshots.get_or_create(&outcome(good)).inc_by(0);
-            self.drills.get_or_create(&outcome(good)).inc_by(0);
+            self.restore_tests.get_or_create(&outcome(good)).inc_by(0);
         }
     }
 
@@ -87,10 +91,10 @@ impl BackupMetrics {
         self.seconds.observe(seconds);
     }
 
-    pub(crate) fn drilled(&self, drill: &Drill) {
-        self.drills.get_or_create(&outcome(drill.passed)).inc();
+    pub(crate) fn tested(&self, restore_test: &RestoreTestReport) {
+        self.restore_tests.get_or_create(&outcome(restore_test.passed)).inc();
         #[expect(clippy::cast_precision_loss, reason = "a duration for people")]
-        self.drill_seconds.observe(drill.millis as f64 / 1000.0);
+        self.restore_test_seconds.observe(restore_test.millis as f64 / 1000.0);
     }
 
     /// `born` is when the instance was made, from which on it is to have backups.
@@ -108,7 +112,7 @@ impl BackupMetrics {
         let label = InstanceLabel { instance: id.to_string() };
         let good = newest(Snapshot::is_good);
         self.newest.get_or_create(&label).set(good);
-        self.proved.get_or_create(&label).set(newest(Snapshot::is_proved));
+        self.verified.get_or_create(&label).set(newest(Snapshot::is_verified));
         match policies.map(|policy| policy.settings.interval_seconds).min() {
             Some(interval) => {
                 let interval = i64::try_from(interval).unwrap_or(i64::MAX);
@@ -122,7 +126,7 @@ impl BackupMetrics {
 
     pub(crate) fn forgot(&self, id: &InstanceId) {
         let label = InstanceLabel { instance: id.to_string() };
-        for family in [&self.newest, &self.proved, &self.due] {
+        for family in [&self.newest, &self.verified, &self.due] {
             family.remove(&label);
         }
     }

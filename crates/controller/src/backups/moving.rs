@@ -53,7 +53,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_what_moves_now_is_told() {
+    fn only_what_moves_now_is_reported() {
         let moving = Moving::default();
         let transfer = moving.begin("snap-1");
         transfer.expect(100);

@@ -9,11 +9,11 @@ use cetcd_etcd::{Pace, admin::Target, operator::EtcdOperator};
 /// Bytes a second for each core beside clients. What a snapshot costs its member is in proportion to this: what was
 /// measured is in docs/decisions/0072.
 const A_CORE: u64 = 4 << 20;
-/// Between two looks at what the member has to do.
-const LOOK: Duration = Duration::from_millis(100);
+/// Between two observations of what the member has to do.
+const POLL_EVERY: Duration = Duration::from_millis(100);
 /// The same at the beginning: a small snapshot would be over before.
-const FIRST_LOOK: Duration = Duration::from_millis(25);
-/// How many looks are remembered: a second of them.
+const FIRST_OBSERVATION: Duration = Duration::from_millis(25);
+/// How many observations are remembered: a second of them.
 const REMEMBERED: usize = 11;
 
 /// What is left to a snapshot beside clients.
@@ -40,25 +40,25 @@ pub(super) async fn follow(admin: &dyn EtcdOperator, member: &Target, origin: &O
     if is_waited_for(origin) {
         return std::future::pending().await;
     }
-    let mut looks = Looks::default();
+    let mut samples = Samples::default();
     loop {
         // One that does not answer is busy with something.
         let busy = match admin.status(member).await {
-            Ok(status) => looks.saw(status.raft_index),
+            Ok(status) => samples.saw(status.raft_index),
             Err(_) => true,
         };
         pace.set(if busy { background_delay() } else { 0 });
-        tokio::time::sleep(if looks.0.len() < 2 { FIRST_LOOK } else { LOOK }).await;
+        tokio::time::sleep(if samples.0.len() < 2 { FIRST_OBSERVATION } else { POLL_EVERY }).await;
     }
 }
 
-/// The raft log's last index at the last looks: it moves with each write, and once in two seconds with what the
+/// The raft log's last index at the last observations: it moves with each write, and once in two seconds with what the
 /// control plane itself asks.
 #[derive(Debug, Default)]
-struct Looks(VecDeque<u64>);
+struct Samples(VecDeque<u64>);
 
-impl Looks {
-    /// Takes the next look; whether clients write: more than five times a second, as far as that can be told yet.
+impl Samples {
+    /// Takes the next observation; whether clients write: more than five times a second, as far as that is known yet.
     fn saw(&mut self, index: u64) -> bool {
         self.0.push_back(index);
         if self.0.len() > REMEMBERED {
@@ -75,12 +75,12 @@ mod tests {
     use super::*;
 
     fn all(indexes: &[u64]) -> Vec<bool> {
-        let mut looks = Looks::default();
-        indexes.iter().map(|index| looks.saw(*index)).collect()
+        let mut samples = Samples::default();
+        indexes.iter().map(|index| samples.saw(*index)).collect()
     }
 
     #[test]
-    fn clients_are_there_until_a_second_look_shows_none() {
+    fn clients_are_there_until_a_second_observation_shows_none() {
         assert_eq!(all(&[70, 70, 70]), [true, false, false]);
     }
 

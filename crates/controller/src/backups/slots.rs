@@ -11,18 +11,18 @@ use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore, watch};
 /// Snapshots that are taken at once: each keeps a core and the network busy.
 const SNAPSHOTS: usize = 2;
 
-/// What may move bytes now: a few snapshots at once, one of an instance, one drill.
+/// What may move bytes now: a few snapshots at once, one of an instance, one restore test.
 pub struct Slots {
     snapshots: Arc<Semaphore>,
-    drills: Arc<Semaphore>,
-    instances: Mutex<BTreeMap<InstanceId, Arc<Turns>>>,
+    restore_tests: Arc<Semaphore>,
+    instances: Mutex<BTreeMap<InstanceId, Arc<InstanceSlots>>>,
 }
 
 /// Whose turn it is with one instance.
 #[derive(Default)]
-struct Turns {
+struct InstanceSlots {
     lock: Arc<tokio::sync::Mutex<()>>,
-    /// How often another task had to wait: a drill ends early then.
+    /// How often another task had to wait: a restore test ends early then.
     waited: watch::Sender<u64>,
 }
 
@@ -33,12 +33,12 @@ pub struct Slot {
 }
 
 /// Leave to prove a snapshot, until it is dropped.
-pub struct DrillSlot {
+pub struct RestoreTestSlot {
     _slot: Slot,
     waited: watch::Receiver<u64>,
 }
 
-impl DrillSlot {
+impl RestoreTestSlot {
     /// Ends once another task waits to take a snapshot of the instance.
     pub async fn is_in_the_way(&mut self) {
         if self.waited.changed().await.is_err() {
@@ -52,7 +52,7 @@ impl Default for Slots {
     fn default() -> Self {
         Self {
             snapshots: Arc::new(Semaphore::new(SNAPSHOTS)),
-            drills: Arc::new(Semaphore::new(1)),
+            restore_tests: Arc::new(Semaphore::new(1)),
             instances: Mutex::default(),
         }
     }
@@ -62,30 +62,30 @@ impl Slots {
     /// Waits until a snapshot of the instance may be taken. For the instance first: a task that waits for it must not keep a
     /// place that others could have.
     pub async fn snapshot(&self, id: &InstanceId) -> Slot {
-        let turns = self.turns(id);
-        let instance = if let Ok(free) = Arc::clone(&turns.lock).try_lock_owned() {
+        let own = self.own(id);
+        let instance = if let Ok(free) = Arc::clone(&own.lock).try_lock_owned() {
             free
         } else {
-            turns.waited.send_modify(|times| *times += 1);
-            Arc::clone(&turns.lock).lock_owned().await
+            own.waited.send_modify(|times| *times += 1);
+            Arc::clone(&own.lock).lock_owned().await
         };
         // It is never closed.
         Slot { _instance: instance, _permit: Arc::clone(&self.snapshots).acquire_owned().await.ok() }
     }
 
     /// Leave to prove a snapshot of the instance, where there is a place now.
-    pub fn try_drill(&self, id: &InstanceId) -> Option<DrillSlot> {
-        let turns = self.turns(id);
-        let waited = turns.waited.subscribe();
-        let instance = Arc::clone(&turns.lock).try_lock_owned().ok()?;
-        let permit = Arc::clone(&self.drills).try_acquire_owned().ok()?;
-        Some(DrillSlot { _slot: Slot { _instance: instance, _permit: Some(permit) }, waited })
+    pub fn try_restore_test(&self, id: &InstanceId) -> Option<RestoreTestSlot> {
+        let own = self.own(id);
+        let waited = own.waited.subscribe();
+        let instance = Arc::clone(&own.lock).try_lock_owned().ok()?;
+        let permit = Arc::clone(&self.restore_tests).try_acquire_owned().ok()?;
+        Some(RestoreTestSlot { _slot: Slot { _instance: instance, _permit: Some(permit) }, waited })
     }
 
-    fn turns(&self, id: &InstanceId) -> Arc<Turns> {
+    fn own(&self, id: &InstanceId) -> Arc<InstanceSlots> {
         let mut instances = self.instances.lock().unwrap_or_else(PoisonError::into_inner);
         // Of instances that nothing waits for nothing is kept.
-        instances.retain(|_, turns| Arc::strong_count(turns) > 1 || Arc::strong_count(&turns.lock) > 1);
+        instances.retain(|_, own| Arc::strong_count(own) > 1 || Arc::strong_count(&own.lock) > 1);
         Arc::clone(instances.entry(id.clone()).or_default())
     }
 }
@@ -97,16 +97,16 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_drill_hears_of_who_waits_for_its_instance_and_of_nobody_else() {
+    async fn a_restore_test_hears_of_who_waits_for_its_instance_and_of_no_one_else() {
         let (slots, mine) = (Slots::default(), InstanceId::parse("etcd-abcd1234").expect("well formed"));
         let other = InstanceId::parse("etcd-abcd1235").expect("well formed");
         drop(slots.snapshot(&mine).await);
-        let mut drill = slots.try_drill(&mine).expect("nothing is under way");
+        let mut restore_test = slots.try_restore_test(&mine).expect("nothing is under way");
         drop(slots.snapshot(&other).await);
-        assert!(drill.is_in_the_way().now_or_never().is_none());
+        assert!(restore_test.is_in_the_way().now_or_never().is_none());
         assert!(slots.snapshot(&mine).now_or_never().is_none());
-        assert!(drill.is_in_the_way().now_or_never().is_some());
-        drop(drill);
+        assert!(restore_test.is_in_the_way().now_or_never().is_some());
+        drop(restore_test);
         assert!(slots.snapshot(&mine).now_or_never().is_some());
     }
 }

@@ -17,7 +17,7 @@ use cetcd_backup::{
 };
 use cetcd_core::{
     Clock, Entropy, InstanceId,
-    backup::{Contents, Drill, Origin, Snapshot, SnapshotState},
+    backup::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState},
 };
 use cetcd_etcd::operator::EtcdOperator;
 use cetcd_runtime::Software;
@@ -101,7 +101,7 @@ impl StoredBackups {
         self.moving.progress(what)
     }
 
-    /// Removes what restores and drills of a control plane that died left in the working folder. Blocks; to be called
+    /// Removes what restores and restore tests of a control plane that died left in the working folder. Blocks; to be called
     /// before the first restore, by the only process that works there.
     #[expect(clippy::disallowed_methods, reason = "the folder is this one's own; nothing of a member is in it")]
     pub fn clear_work_dir(&self) -> std::io::Result<()> {
@@ -308,8 +308,8 @@ impl Backups for StoredBackups {
                 bucket: bucket.map(str::to_owned),
                 object: about.id.to_string(),
                 contents: Some(contents(&stored.manifest)),
-                drill: stored.drill.as_ref().map(shown),
-                drill_wanted: false,
+                restore_test: stored.restore_test.as_ref().map(shown),
+                test_wanted: false,
                 refusal: None,
                 shared_with: BTreeSet::new(),
                 deleting: false,
@@ -371,7 +371,11 @@ impl Backups for StoredBackups {
         Ok(plain)
     }
 
-    async fn drill(&self, snapshot: &Snapshot, software: &dyn Software) -> Result<Drill, BackupError> {
+    async fn test_restore(
+        &self,
+        snapshot: &Snapshot,
+        software: &dyn Software,
+    ) -> Result<RestoreTestReport, BackupError> {
         let place = self.place(snapshot.bucket.as_deref())?;
         let key = self.known_key(&snapshot.instance, &place).await?;
         let missing =
@@ -382,7 +386,7 @@ impl Backups for StoredBackups {
             tested.map_err(|error| BackupError { reason: error.to_string(), cause: Cause::Passing })
         };
         let (id, work_dir) = (object_id(snapshot)?, self.restores());
-        let result = place.repository.drill(&key, &snapshot.instance, &id, &version, &work_dir, job).await?;
+        let result = place.repository.test_restore(&key, &snapshot.instance, &id, &version, &work_dir, job).await?;
         Ok(shown(&result))
     }
 }
@@ -408,13 +412,13 @@ fn of_etcd(error: cetcd_etcd::Error) -> BackupError {
     BackupError { reason: error.to_string(), cause: Cause::Passing }
 }
 
-/// A drill as it is recorded.
-fn shown(result: &cetcd_backup::DrillResult) -> Drill {
+/// A restore test as it is recorded.
+fn shown(result: &cetcd_backup::RestoreTestResult) -> RestoreTestReport {
     let message = match &result.outcome {
-        cetcd_backup::DrillOutcome::Passed => String::new(),
-        cetcd_backup::DrillOutcome::Failed(reason) => reason.clone(),
+        cetcd_backup::RestoreTestOutcome::Passed => String::new(),
+        cetcd_backup::RestoreTestOutcome::Failed(reason) => reason.clone(),
     };
     let millis = i64::try_from(result.total_ms()).unwrap_or(i64::MAX);
     let at = result.started_at.saturating_add(SignedDuration::from_millis(millis)).unwrap_or(result.started_at);
-    Drill { at, passed: result.passed(), message, millis: result.total_ms() }
+    RestoreTestReport { at, passed: result.passed(), message, millis: result.total_ms() }
 }

@@ -104,7 +104,7 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
     let Some(password) = records::secret(world.store.as_ref(), &world.sealer, &key).await? else { return Ok(Ok(None)) };
     let password = std::str::from_utf8(&password).unwrap_or_default();
     let login = Login { user: user.clone(), password: Zeroizing::new(password.to_owned()) };
-    // Where that is not told, the snapshot itself shows whether it is let in.
+    // Where that is not reported, the snapshot itself shows whether it is let in.
     if let Ok(Some(false)) = world.admin.is_password(std::slice::from_ref(member), &login).await {
         let way_out = match snapshot.policy() {
             Some(policy) => format!("give the policy `{policy}` the right ones with ModifyEtcdSnapshotPolicy"),
@@ -157,7 +157,7 @@ async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Contents, &Bac
     written.await?.ok_or_else(changed)
 }
 
-/// What is told of how a try ended.
+/// What is reported of how a try ended.
 fn event_of(snapshot: &Snapshot, now: Timestamp) -> Event {
     if snapshot.state == SnapshotState::Done {
         let event = Event { task: snapshot.task.clone(), ..Event::new(EventKind::BackupTaken, now) };

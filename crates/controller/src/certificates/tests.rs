@@ -68,30 +68,30 @@ fn a_ca_that_has_ended_is_extended_instead_of_keeping_everybody_out() {
 }
 
 /// Whether one of the CAs of `bundle` issued `cert`.
-fn believes(bundle: &str, cert: &str) -> bool {
+fn trusts(bundle: &str, cert: &str) -> bool {
     let issuer = inspect(cert).unwrap().issuer;
     let begin = "-----BEGIN";
     bundle.split(begin).skip(1).any(|ca| inspect(&format!("{begin}{ca}")).unwrap().subject == issuer)
 }
 
-/// Takes two members along these steps. At each of them every member believes the other, whether that was restarted or not.
+/// Takes two members along these steps. At each of them every member trusts the other, whether that was restarted or not.
 fn walked(mut all: InstanceCertificates, steps: &[Handover]) -> InstanceCertificates {
     let ((instance, mut status), issuer) = (two_members(), PkiIssuer::default());
     let now: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
     let mut read = [0, 1].map(|ordinal| all.of_member(ordinal).unwrap().peer_ca);
     for to in steps {
         let trust = status.rotation.trust;
-        (all, status) = handed_over(&issuer, &instance, &status, &all, *to, now).unwrap();
+        (all, status) = after_handover(&issuer, &instance, &status, &all, *to, now).unwrap();
         for restarted in 0..=2 {
             if restarted > 0 && status.rotation.trust > trust {
                 read[restarted - 1] = all.of_member(u32::try_from(restarted - 1).unwrap()).unwrap().peer_ca;
             }
             for trusted in &read {
-                assert!(all.members.values().all(|pairs| believes(trusted, &pairs.peer.cert)), "{to:?}");
+                assert!(all.members.values().all(|pairs| trusts(trusted, &pairs.peer.cert)), "{to:?}");
             }
         }
     }
-    assert!(read.iter().all(|trusted| !believes(trusted, &all.client.cert)), "a client is no peer");
+    assert!(read.iter().all(|trusted| !trusts(trusted, &all.client.cert)), "a client is no peer");
     assert!(!all.peers_trust_clients() && handover(&all) == Handover::None);
     all
 }

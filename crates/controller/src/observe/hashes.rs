@@ -13,7 +13,7 @@ use crate::{World, opened::Certificates};
 
 /// The hashes of the keys of all voters that serve, at the revision that all of them have. A member that does not tell
 /// is left out.
-pub(super) async fn look(
+pub(super) async fn observe(
     world: &World,
     instance: &Instance,
     status: &Status,

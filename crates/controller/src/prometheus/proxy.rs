@@ -20,7 +20,7 @@ use crate::{Names, Request, Result, act::settled};
 const NAME: &str = "metrics-proxy";
 
 /// Looks at the record, and sees to it that the proxy is as that says.
-pub(super) async fn turn(world: &PrometheusWorld) -> Result<PrometheusOutcome> {
+pub(super) async fn reconcile(world: &PrometheusWorld) -> Result<PrometheusOutcome> {
     let record = metrics_proxy::read(world.store.as_ref(), &world.sealer).await?;
     let (record, revision) = record.map_or((None, 0), |record| (Some(record.value), record.revision));
     if !is_needed(world) {

@@ -1,6 +1,6 @@
 #![allow(clippy::unwrap_used)]
 
-//! One keeper on a store in memory, with a Prometheus that does as it is told.
+//! One controller on a store in memory, with a Prometheus that does as it is told.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -17,7 +17,7 @@ use cetcd_core::{
     prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
     status::MemberRecord,
 };
-use cetcd_prometheus::{JobTls, Look, Ours, Proxy, Target, Wanted};
+use cetcd_prometheus::{JobTls, Observation, Ours, Proxy, Target, Wanted};
 use cetcd_runtime::Placement;
 use cetcd_store::{
     Txn,
@@ -40,7 +40,7 @@ fn id() -> InstanceId {
     InstanceId::parse("etcd-abcd1234").unwrap()
 }
 
-/// A Prometheus that has what it was last told, and reads the members that it was told of where it is well.
+/// A Prometheus that has what it was last given, and reads the members that it was given where it is well.
 #[derive(Default)]
 struct Obedient {
     given: Mutex<Option<Wanted>>,
@@ -67,7 +67,7 @@ impl Watchers for Obedient {
         Ok(changed)
     }
 
-    async fn look(&self, _: &PrometheusId, _: Option<&Ours>) -> Look {
+    async fn observe(&self, _: &PrometheusId, _: Option<&Ours>) -> Observation {
         let jobs: BTreeSet<_> =
             self.last().iter().flat_map(|given| &given.jobs).map(|job| job.instance.clone()).collect();
         let problem = self.problem.lock().unwrap().clone();
@@ -75,7 +75,7 @@ impl Watchers for Obedient {
             |instance: &InstanceId| Target { member: instance.member_name(0), up: Some(true), error: String::new() };
         let targets = jobs.iter().map(|instance| (instance.clone(), vec![read(instance)])).collect();
         let targets = if problem.is_some() { BTreeMap::new() } else { targets };
-        Look { problem, jobs, targets }
+        Observation { problem, jobs, targets }
     }
 
     async fn remove(&self, _: &PrometheusId) -> cetcd_prometheus::Result<()> {
@@ -194,10 +194,10 @@ impl Bench {
         self.world.view.wait_for(outcome.revision).await;
     }
 
-    async fn turns(&self, keeper: &mut PrometheusKeeper) -> PrometheusOutcome {
+    async fn reconciliations(&self, controller: &mut PrometheusController) -> PrometheusOutcome {
         for _ in 0..20 {
-            let proxy = proxy::turn(&self.world).await.unwrap();
-            let kept = keeper.turn().await.unwrap();
+            let proxy = proxy::reconcile(&self.world).await.unwrap();
+            let kept = controller.reconcile().await.unwrap();
             self.world.view.wait_for(self.world.store.range("/").await.unwrap().revision).await;
             if kept != PrometheusOutcome::Acted && proxy != PrometheusOutcome::Acted {
                 return kept;
@@ -279,8 +279,8 @@ async fn endpoints(root: &std::path::Path) -> Arc<dyn Endpoints> {
 async fn one_is_placed_given_its_jobs_and_said_to_run() {
     let bench = Bench::new(Obedient::default()).await;
     bench.watched().await;
-    let mut keeper = PrometheusKeeper::new(bench.world.clone(), prom());
-    assert_eq!(bench.turns(&mut keeper).await, PrometheusOutcome::Settled);
+    let mut controller = PrometheusController::new(bench.world.clone(), prom());
+    assert_eq!(bench.reconciliations(&mut controller).await, PrometheusOutcome::Settled);
     let status = bench.status().await.unwrap();
     assert_eq!(status.phase, PrometheusPhase::Running);
     assert!(status.attached[&id()].is_whole());
@@ -294,8 +294,8 @@ async fn one_is_placed_given_its_jobs_and_said_to_run() {
 async fn members_are_read_through_a_proxy_by_certificates_that_they_do_not_trust() {
     let bench = Bench::new(Obedient { in_use: 2, ..Obedient::default() }).await;
     bench.watched().await;
-    let mut keeper = PrometheusKeeper::new(bench.world.clone(), prom());
-    bench.turns(&mut keeper).await;
+    let mut controller = PrometheusController::new(bench.world.clone(), prom());
+    bench.reconciliations(&mut controller).await;
     let proxy = bench.watchers.proxy.lock().unwrap().clone().unwrap();
     assert_eq!(proxy.listen.port(), 3, "something else listened at the first two");
     let presented = bench.presented();
@@ -306,7 +306,7 @@ async fn members_are_read_through_a_proxy_by_certificates_that_they_do_not_trust
     assert_ne!(certificates.unwrap().value.authority.cert, proxy.ca);
 
     bench.write(Txn::new().then(records::put_instance(&instance("1", None)))).await;
-    bench.turns(&mut keeper).await;
+    bench.reconciliations(&mut controller).await;
     assert!(bench.watchers.proxy.lock().unwrap().is_none(), "no member is read through it any more");
     let reserved = bench.world.store.range(records::ADDRESSES).await.unwrap().entries;
     assert!(reserved.iter().all(|entry| entry.value == OURS), "{reserved:?}");
@@ -319,10 +319,10 @@ async fn a_member_of_an_earlier_release_is_asked_by_a_certificate_that_follows_i
     let earlier = MemberRecord { metrics_socket: false, ..record(None) };
     let status = Status { members: vec![earlier], ..Status::default() };
     bench.write(Txn::new().then(records::put_status(&id(), &status))).await;
-    let mut keeper = PrometheusKeeper::new(bench.world.clone(), prom());
-    bench.turns(&mut keeper).await;
+    let mut controller = PrometheusController::new(bench.world.clone(), prom());
+    bench.reconciliations(&mut controller).await;
     let first = bench.presented();
-    bench.turns(&mut keeper).await;
+    bench.reconciliations(&mut controller).await;
     assert!(bench.presented() == first, "it is issued once");
     let store = bench.world.store.as_ref();
     let mut all = records::certificates(store, &bench.world.sealer, &id()).await.unwrap().unwrap().value;
@@ -330,7 +330,7 @@ async fn a_member_of_an_earlier_release_is_asked_by_a_certificate_that_follows_i
     all.authority = bench.world.issuer.authority("next", bench.world.clock.now()).unwrap();
     let key = records::certificates_key(&id());
     bench.write(Txn::new().then(records::put_secret(&bench.world.sealer, &key, &records::encode(&all)))).await;
-    bench.turns(&mut keeper).await;
+    bench.reconciliations(&mut controller).await;
     assert_ne!(bench.presented().client.cert, first.client.cert);
     assert_eq!(bench.presented().ca, all.authority.cert);
 }
@@ -339,10 +339,10 @@ async fn a_member_of_an_earlier_release_is_asked_by_a_certificate_that_follows_i
 async fn one_that_dies_is_said_to_be_abnormal_with_the_reason_until_it_serves_again() {
     let bench = Bench::new(Obedient::default()).await;
     bench.watched().await;
-    let mut keeper = PrometheusKeeper::new(bench.world.clone(), prom());
-    bench.turns(&mut keeper).await;
+    let mut controller = PrometheusController::new(bench.world.clone(), prom());
+    bench.reconciliations(&mut controller).await;
     *bench.watchers.problem.lock().unwrap() = Some("its process has ended".to_owned());
-    assert_eq!(bench.turns(&mut keeper).await, PrometheusOutcome::Waiting);
+    assert_eq!(bench.reconciliations(&mut controller).await, PrometheusOutcome::Waiting);
     let status = bench.status().await.unwrap();
     assert_eq!(
         (status.phase, status.reason.english()),
@@ -350,7 +350,7 @@ async fn one_that_dies_is_said_to_be_abnormal_with_the_reason_until_it_serves_ag
     );
     assert!(status.attached[&id()].is_whole(), "what it reads is not known, which is no news");
     *bench.watchers.problem.lock().unwrap() = None;
-    assert_eq!(bench.turns(&mut keeper).await, PrometheusOutcome::Settled);
+    assert_eq!(bench.reconciliations(&mut controller).await, PrometheusOutcome::Settled);
     assert_eq!(bench.status().await.unwrap().phase, PrometheusPhase::Running);
 }
 
@@ -358,15 +358,15 @@ async fn one_that_dies_is_said_to_be_abnormal_with_the_reason_until_it_serves_ag
 async fn what_is_detached_or_going_or_of_another_account_has_no_job() {
     let bench = Bench::new(Obedient::default()).await;
     bench.watched().await;
-    let mut keeper = PrometheusKeeper::new(bench.world.clone(), prom());
+    let mut controller = PrometheusController::new(bench.world.clone(), prom());
     let mut going = instance("1", Some(OURS));
     going.spec.deleting = true;
     for other in [instance("1", None), going, instance("2", Some(OURS))] {
         bench.write(Txn::new().then(records::put_instance(&instance("1", Some(OURS))))).await;
-        bench.turns(&mut keeper).await;
+        bench.reconciliations(&mut controller).await;
         assert!(bench.status().await.unwrap().attached.contains_key(&id()));
         bench.write(Txn::new().then(records::put_instance(&other))).await;
-        bench.turns(&mut keeper).await;
+        bench.reconciliations(&mut controller).await;
         assert!(bench.watchers.last().as_ref().unwrap().jobs.is_empty());
         assert!(bench.status().await.unwrap().attached.is_empty());
     }
@@ -376,13 +376,13 @@ async fn what_is_detached_or_going_or_of_another_account_has_no_job() {
 async fn a_deleted_one_leaves_nothing() {
     let bench = Bench::new(Obedient::default()).await;
     let record = bench.watched().await;
-    let mut keeper = PrometheusKeeper::new(bench.world.clone(), prom());
-    bench.turns(&mut keeper).await;
+    let mut controller = PrometheusController::new(bench.world.clone(), prom());
+    bench.reconciliations(&mut controller).await;
     let record = Prometheus { deleting: true, ..record };
     bench.write(Txn::new().then(records::put_prometheus(&record))).await;
-    assert_eq!(bench.turns(&mut keeper).await, PrometheusOutcome::Gone);
+    assert_eq!(bench.reconciliations(&mut controller).await, PrometheusOutcome::Gone);
     assert_eq!(*bench.watchers.removed.lock().unwrap(), 1);
-    proxy::turn(&bench.world).await.unwrap();
+    proxy::reconcile(&bench.world).await.unwrap();
     for prefix in [records::PROMETHEUS, records::PROMETHEUS_STATUS, "/prometheus-secrets/", records::ADDRESSES] {
         assert!(bench.world.store.range(prefix).await.unwrap().entries.is_empty(), "{prefix}");
     }
@@ -395,12 +395,12 @@ async fn one_that_runs_elsewhere_is_given_a_token_and_its_jobs_and_is_forgotten_
     bench
         .write(Txn::new().delete(records::prometheus_key(&prom())).delete(records::prometheus_secrets_key(&prom())))
         .await;
-    let mut keeper = PrometheusKeeper::new(bench.world.clone(), prom());
-    bench.turns(&mut keeper).await;
+    let mut controller = PrometheusController::new(bench.world.clone(), prom());
+    bench.reconciliations(&mut controller).await;
     let given = bench.watchers.last().clone().unwrap();
     assert!(given.ours.is_none() && given.token.len() == 32 && given.jobs.len() == 1);
     assert_eq!(bench.status().await.unwrap().phase, PrometheusPhase::Running);
     let none = PrometheusWorld { watchers: Arc::new(Obedient::default()), ..bench.world.clone() };
-    assert_eq!(PrometheusKeeper::new(none, prom()).turn().await.unwrap(), PrometheusOutcome::Gone);
+    assert_eq!(PrometheusController::new(none, prom()).reconcile().await.unwrap(), PrometheusOutcome::Gone);
     assert_eq!(bench.status().await, None);
 }

@@ -11,10 +11,10 @@ use crate::{
     reason::{Fact, Reason},
 };
 
-/// What a run may be late before it is told of: a quarter of the interval, or five minutes where that is less.
+/// What a run may be late before it is reported: a quarter of the interval, or five minutes where that is less.
 const LEAST_GRACE: i64 = 300;
 
-/// How long a snapshot may wait to be proved: drills of all instances are done one at a time, and yield to load.
+/// How long a snapshot may wait to be verified: restore tests of all instances are done one at a time, and yield to load.
 const RESTORE_TEST_TIMEOUT: i64 = 6 * 3600;
 
 /// What is true of an instance's backups at `now`.
@@ -28,7 +28,7 @@ pub fn conditions(
     let snapshots: Vec<&Snapshot> = snapshots.iter().map(Borrow::borrow).collect();
     vec![
         recent(instance, &policies, &snapshots, now),
-        proved(instance, &policies, &snapshots, now),
+        verified(instance, &policies, &snapshots, now),
         removed(instance, &snapshots),
     ]
 }
@@ -90,27 +90,30 @@ fn removed(instance: &Instance, snapshots: &[&Snapshot]) -> Condition {
     Condition::new(ConditionKind::BackupsRemoved, false, Fact::RemovalRefused { count, name, error }, refusal.at)
 }
 
-/// The last drill passed, and none that is wanted has waited for long.
-fn proved(instance: &Instance, policies: &[&Policy], snapshots: &[&Snapshot], now: Timestamp) -> Condition {
+/// The last restore test passed, and none that is wanted has waited for long.
+fn verified(instance: &Instance, policies: &[&Policy], snapshots: &[&Snapshot], now: Timestamp) -> Condition {
     let kind = ConditionKind::BackupsProved;
-    let drilled = snapshots.iter().filter_map(|snapshot| Some((snapshot, snapshot.drill.as_ref()?)));
-    let last = drilled.max_by_key(|(_, drill)| drill.at);
-    if let Some((snapshot, drill)) = last
-        && !drill.passed
+    let tested = snapshots.iter().filter_map(|snapshot| Some((snapshot, snapshot.restore_test.as_ref()?)));
+    let last = tested.max_by_key(|(_, restore_test)| restore_test.at);
+    if let Some((snapshot, restore_test)) = last
+        && !restore_test.passed
     {
-        let fact = Fact::DoesNotRestore { name: snapshot.name.clone(), error: drill.message.clone() };
-        return Condition::new(kind, false, fact, drill.at);
+        let fact = Fact::DoesNotRestore { name: snapshot.name.clone(), error: restore_test.message.clone() };
+        return Condition::new(kind, false, fact, restore_test.at);
     }
     let wants = |snapshot: &Snapshot| {
         let policy = policies.iter().find(|policy| Some(policy.name.as_str()) == snapshot.policy());
-        policy.is_some_and(|policy| policy.drill_every == 1)
+        policy.is_some_and(|policy| policy.test_every == 1)
     };
     let is_open = |snapshot: &&&Snapshot| {
-        snapshot.state == SnapshotState::Done && !snapshot.deleting && snapshot.drill.is_none() && wants(snapshot)
+        snapshot.state == SnapshotState::Done
+            && !snapshot.deleting
+            && snapshot.restore_test.is_none()
+            && wants(snapshot)
     };
-    // One that waits behind newer ones is no worse: the newest are proved first.
-    let newest_proved = newest(snapshots, Snapshot::is_proved).map(Snapshot::taken_at);
-    let newer = |snapshot: &&&Snapshot| newest_proved.is_none_or(|proved| snapshot.taken_at() > proved);
+    // One that waits behind newer ones is no worse: the newest are verified first.
+    let newest_verified = newest(snapshots, Snapshot::is_verified).map(Snapshot::taken_at);
+    let newer = |snapshot: &&&Snapshot| newest_verified.is_none_or(|verified| snapshot.taken_at() > verified);
     let oldest = snapshots.iter().filter(is_open).filter(newer).min_by_key(|snapshot| snapshot.taken_at());
     if let Some(snapshot) = oldest {
         let overdue_at = after(snapshot.ended_at.unwrap_or(snapshot.requested_at), RESTORE_TEST_TIMEOUT);
@@ -120,9 +123,9 @@ fn proved(instance: &Instance, policies: &[&Policy], snapshots: &[&Snapshot], no
         }
     }
     match last {
-        Some((snapshot, drill)) => {
-            let fact = Fact::RestoreTested { name: snapshot.name.clone(), millis: drill.millis };
-            Condition::new(kind, true, fact, drill.at)
+        Some((snapshot, restore_test)) => {
+            let fact = Fact::RestoreTested { name: snapshot.name.clone(), millis: restore_test.millis };
+            Condition::new(kind, true, fact, restore_test.at)
         }
         None => Condition::new(kind, true, Fact::NoRestoreTestYet, instance.created_at),
     }
@@ -133,7 +136,7 @@ mod tests {
     use super::*;
     use crate::{
         backup::{
-            Drill,
+            RestoreTestReport,
             testing::{policy, taken},
         },
         testing::{at, instance},
@@ -166,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn what_went_wrong_is_told_with_what_is_overdue() {
+    fn what_went_wrong_is_reported_with_what_is_overdue() {
         let mut failed = taken("p", 5000);
         failed.fail("the bucket is full", at(5001));
         let (holds, reason, _) = seen(&[policy("p", 600, 3)], &[failed], 90_000)[0].clone();
@@ -192,7 +195,7 @@ mod tests {
     }
 
     #[test]
-    fn a_storage_that_refuses_to_remove_is_told_of_at_the_third_time() {
+    fn a_storage_that_refuses_to_remove_is_reported_at_the_third_time() {
         let mut kept = taken("p", 100);
         let mut holds = Vec::new();
         for second in 1..=3 {
@@ -205,27 +208,32 @@ mod tests {
     }
 
     #[test]
-    fn a_failed_drill_is_told_until_a_later_one_passes() {
+    fn a_failed_restore_test_is_reported_until_a_later_one_passes() {
         let mut all = vec![taken("p", 100), taken("p", 200)];
-        all[0].drill = Some(Drill { at: at(150), passed: false, message: "3 keys are missing".into(), millis: 9 });
+        all[0].restore_test =
+            Some(RestoreTestReport { at: at(150), passed: false, message: "3 keys are missing".into(), millis: 9 });
         let (holds, reason, since) = seen(&[policy("p", 600, 3)], &all, 300)[1].clone();
         assert!(!holds && reason == "p-100 does not restore: 3 keys are missing", "{reason}");
         assert_eq!(since, 150);
-        all[1].drill = Some(Drill { at: at(250), passed: true, message: String::new(), millis: 9 });
+        all[1].restore_test = Some(RestoreTestReport { at: at(250), passed: true, message: String::new(), millis: 9 });
         assert!(seen(&[policy("p", 600, 3)], &all, 300)[1].0);
     }
 
     #[test]
-    fn a_drill_that_does_not_come_is_told_until_it_has_come() {
+    fn a_restore_test_that_does_not_come_is_reported_until_it_has_come() {
         let all = [taken("p", 100)];
         assert!(seen(&[policy("p", 600, 3)], &all, 101 + RESTORE_TEST_TIMEOUT - 1)[1].0);
         assert!(!seen(&[policy("p", 600, 3)], &all, 101 + RESTORE_TEST_TIMEOUT)[1].0);
-        let mut proved = all.clone();
-        proved[0].drill =
-            Some(Drill { at: at(101 + RESTORE_TEST_TIMEOUT), passed: true, message: String::new(), millis: 9 });
-        assert!(seen(&[policy("p", 600, 3)], &proved, 102 + RESTORE_TEST_TIMEOUT)[1].0);
+        let mut verified = all.clone();
+        verified[0].restore_test = Some(RestoreTestReport {
+            at: at(101 + RESTORE_TEST_TIMEOUT),
+            passed: true,
+            message: String::new(),
+            millis: 9,
+        });
+        assert!(seen(&[policy("p", 600, 3)], &verified, 102 + RESTORE_TEST_TIMEOUT)[1].0);
         let mut never = policy("p", 600, 3);
-        never.drill_every = 0;
+        never.test_every = 0;
         assert!(seen(&[never], &all, 101 + RESTORE_TEST_TIMEOUT)[1].0);
     }
 }

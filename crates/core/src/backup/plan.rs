@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   delete what was asked ─ collect what was abandoned ─ take what is open and due ─ begin what a policy is due
-//!     ─ collect ─ drill ─ wait
+//!     ─ collect ─ restore test ─ wait
 //! ```
 //!
 //! One thing at a time, done to its end before the next is asked for: runs never overlap. A run that is under way
@@ -15,7 +15,7 @@ use crate::InstanceId;
 
 /// What the planner looks at.
 #[derive(Debug, Clone, Copy)]
-pub struct Look<'a> {
+pub struct Observation<'a> {
     /// The instance.
     pub instance: &'a InstanceId,
     /// When it was made.
@@ -59,7 +59,7 @@ pub enum Next {
         name: String,
     },
     /// Restore this snapshot into a member that is thrown away, and compare.
-    Drill {
+    RestoreTest {
         /// Which.
         name: String,
     },
@@ -71,101 +71,109 @@ pub enum Next {
 }
 
 /// Decides what to do next.
-pub fn next(look: &Look<'_>, now: Timestamp) -> Next {
-    let unwanted = || look.snapshots.iter().filter(|snapshot| snapshot.deleting);
+pub fn next(observation: &Observation<'_>, now: Timestamp) -> Next {
+    let unwanted = || observation.snapshots.iter().filter(|snapshot| snapshot.deleting);
     if let Some(snapshot) = unwanted().find(|snapshot| snapshot.removable_at(now).is_none()) {
         return Next::Delete { name: snapshot.name.clone() };
     }
     // What is held, or refused, keeps nothing else from being done.
-    let released = look.snapshots.iter().filter_map(|snapshot| snapshot.removable_at(now)).min();
-    if !look.ready {
+    let released = observation.snapshots.iter().filter_map(|snapshot| snapshot.removable_at(now)).min();
+    if !observation.ready {
         return Next::Wait { until: released };
     }
-    abandoned(look)
-        .or_else(|| take(look, now))
-        .or_else(|| begin(look, now))
-        .or_else(|| collect(look, now))
-        .or_else(|| drill(look))
-        .unwrap_or_else(|| Next::Wait { until: wake(look, now).into_iter().chain(released).min() })
+    abandoned(observation)
+        .or_else(|| take(observation, now))
+        .or_else(|| begin(observation, now))
+        .or_else(|| collect(observation, now))
+        .or_else(|| test_restore(observation))
+        .unwrap_or_else(|| Next::Wait { until: wake(observation, now).into_iter().chain(released).min() })
 }
 
 /// Those that are taken in their own time and are not there yet.
-fn open<'a>(look: &Look<'a>) -> impl Iterator<Item = &'a Snapshot> {
-    look.snapshots.iter().filter(|snapshot| snapshot.is_open() && snapshot.is_independent())
+fn open<'a>(observation: &Observation<'a>) -> impl Iterator<Item = &'a Snapshot> {
+    observation.snapshots.iter().filter(|snapshot| snapshot.is_open() && snapshot.is_independent())
 }
 
 /// One that was being taken for a change that was cancelled, or wants another by now: that change would have finished it.
-fn abandoned(look: &Look<'_>) -> Option<Next> {
+fn abandoned(observation: &Observation<'_>) -> Option<Next> {
     let is_of_change = |snapshot: &&Snapshot| snapshot.is_open() && !snapshot.is_independent();
-    let left = look.snapshots.iter().filter(is_of_change).find(|snapshot| snapshot.name != look.before_change)?;
+    let left = observation
+        .snapshots
+        .iter()
+        .filter(is_of_change)
+        .find(|snapshot| snapshot.name != observation.before_change)?;
     Some(Next::Collect { name: left.name.clone() })
 }
 
 /// What was cut off goes first, then what was asked for first.
-fn take(look: &Look<'_>, now: Timestamp) -> Option<Next> {
+fn take(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
     let order = |snapshot: &&Snapshot| {
         let waits = snapshot.state != SnapshotState::Running;
         (waits, snapshot.policy().is_some(), snapshot.requested_at, snapshot.name.clone())
     };
-    let due = open(look).filter(|snapshot| snapshot.may_be_tried(now)).min_by_key(order)?;
+    let due = open(observation).filter(|snapshot| snapshot.may_be_tried(now)).min_by_key(order)?;
     Some(Next::Take { name: due.name.clone() })
 }
 
 /// The policy whose slot came first. One whose last run is still open waits for that: what it will have then is no
 /// older than what a second run would have.
-fn begin(look: &Look<'_>, now: Timestamp) -> Option<Next> {
-    let idle = |policy: &&Policy| open(look).all(|snapshot| snapshot.policy() != Some(&policy.name));
-    let due = look.policies.iter().filter(idle).filter_map(|p| Some((p.due(look.instance, look.born, now)?, p)));
+fn begin(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
+    let idle = |policy: &&Policy| open(observation).all(|snapshot| snapshot.policy() != Some(&policy.name));
+    let due = observation
+        .policies
+        .iter()
+        .filter(idle)
+        .filter_map(|p| Some((p.due(observation.instance, observation.born, now)?, p)));
     let (slot, policy) = due.min_by_key(|(slot, policy)| (*slot, policy.name.clone()))?;
-    Some(Next::Begin { policy: policy.name.clone(), slot, name: free_name(look, &policy.name, slot) })
+    Some(Next::Begin { policy: policy.name.clone(), slot, name: free_name(observation, &policy.name, slot) })
 }
 
 /// A name that says which policy and slot; with a number where the name is taken.
-fn free_name(look: &Look<'_>, policy: &str, slot: Timestamp) -> String {
+fn free_name(observation: &Observation<'_>, policy: &str, slot: Timestamp) -> String {
     const MOST: usize = 128;
     let stamp = slot.strftime("-%Y%m%dT%H%M%SZ").to_string();
     let policy: String = policy.chars().take(MOST - stamp.len() - 4).collect();
     let name = format!("{policy}{stamp}");
-    let taken = |name: &str| look.snapshots.iter().any(|snapshot| snapshot.name == name);
+    let taken = |name: &str| observation.snapshots.iter().any(|snapshot| snapshot.name == name);
     if !taken(&name) {
         return name;
     }
     // One more than there are snapshots cannot all be taken.
-    (2..=look.snapshots.len() + 2).map(|n| format!("{name}-{n}")).find(|name| !taken(name)).unwrap_or(name)
+    (2..=observation.snapshots.len() + 2).map(|n| format!("{name}-{n}")).find(|name| !taken(name)).unwrap_or(name)
 }
 
-fn collect(look: &Look<'_>, now: Timestamp) -> Option<Next> {
-    let surplus = retention::surplus(look.policies, look.snapshots);
+fn collect(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
+    let surplus = retention::surplus(observation.policies, observation.snapshots);
     let oldest = surplus.into_iter().find(|snapshot| snapshot.removable_at(now).is_none())?;
     Some(Next::Collect { name: oldest.name.clone() })
 }
 
 /// The newest that was never restored, where its policy wants that by now. What a request asked for is tested once.
-fn drill(look: &Look<'_>) -> Option<Next> {
+fn test_restore(observation: &Observation<'_>) -> Option<Next> {
     let is_kept = |snapshot: &&Snapshot| snapshot.state == SnapshotState::Done && !snapshot.deleting;
-    let mut done: Vec<&Snapshot> = look.snapshots.iter().filter(is_kept).collect();
+    let mut done: Vec<&Snapshot> = observation.snapshots.iter().filter(is_kept).collect();
     done.sort_by(|a, b| b.taken_at().cmp(&a.taken_at()).then_with(|| b.name.cmp(&a.name)));
     let wanted = |snapshot: &&&Snapshot| {
-        let Some(name) = snapshot.policy().filter(|_| !snapshot.drill_wanted) else { return true };
-        let Some(policy) = look.policies.iter().find(|policy| policy.name == name) else { return false };
-        if policy.drill_every == 0 {
+        let Some(name) = snapshot.policy().filter(|_| !snapshot.test_wanted) else { return true };
+        let Some(policy) = observation.policies.iter().find(|policy| policy.name == name) else { return false };
+        if policy.test_every == 0 {
             return false;
         }
-        // Those of the policy up to this one since the last that was proved.
+        // Those of the policy up to this one since the last that was verified.
         let not_after = |other: &&&Snapshot| {
             other.policy() == Some(name) && (other.taken_at(), &other.name) <= (snapshot.taken_at(), &snapshot.name)
         };
-        let since = done.iter().filter(not_after).take_while(|other| other.drill.is_none()).count();
-        since >= policy.drill_every as usize || done.iter().filter(not_after).all(|other| other.drill.is_none())
+        let since = done.iter().filter(not_after).take_while(|other| other.restore_test.is_none()).count();
+        since >= policy.test_every as usize || done.iter().filter(not_after).all(|other| other.restore_test.is_none())
     };
-    let next = done.iter().filter(|snapshot| snapshot.drill.is_none()).find(wanted)?;
-    Some(Next::Drill { name: next.name.clone() })
+    let next = done.iter().filter(|snapshot| snapshot.restore_test.is_none()).find(wanted)?;
+    Some(Next::RestoreTest { name: next.name.clone() })
 }
 
 /// When the next slot or the next try comes.
-fn wake(look: &Look<'_>, now: Timestamp) -> Option<Timestamp> {
-    let slots = look.policies.iter().map(|policy| policy.next_slot(look.instance, look.born, now));
-    let tries = open(look).map(Snapshot::next_try);
+fn wake(observation: &Observation<'_>, now: Timestamp) -> Option<Timestamp> {
+    let slots = observation.policies.iter().map(|policy| policy.next_slot(observation.instance, observation.born, now));
+    let tries = open(observation).map(Snapshot::next_try);
     slots.chain(tries).filter(|time| *time > now).min()
 }
 

@@ -24,9 +24,9 @@ pub struct Policy {
     /// What is kept beside the newest `settings.max_count`.
     #[serde(default)]
     pub tiers: Tiers,
-    /// Every so many of its snapshots are proved by restoring one; 0: none.
-    #[serde(default = "every_one")]
-    pub drill_every: u32,
+    /// Every so many of its snapshots are verified by restoring one; 0: none.
+    #[serde(default = "every_one", rename = "drill_every")]
+    pub test_every: u32,
 }
 
 /// How many snapshots are kept by age: the newest of each of so many hours, days and weeks (UTC, from Monday) that
@@ -46,7 +46,7 @@ fn every_one() -> u32 {
 }
 
 impl Policy {
-    /// A policy made at `now`, all of whose snapshots are proved.
+    /// A policy made at `now`, all of whose snapshots are verified.
     pub fn new(name: String, settings: BackupSettings, now: Timestamp) -> Self {
         Self {
             name,
@@ -54,7 +54,7 @@ impl Policy {
             created_at: Some(now),
             last_slot: None,
             tiers: Tiers::default(),
-            drill_every: every_one(),
+            test_every: every_one(),
         }
     }
 
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_was_ahead_keeps_nobody_from_being_backed_up() {
+    fn a_clock_that_was_ahead_keeps_no_one_from_being_backed_up() {
         let (mut policy, id, year) = (policy("p", 600, 3), id("etcd-abcd1234"), 365 * 24 * 3600);
         policy.last_slot = Some(at(year));
         let slot = policy.due(&id, at(0), at(10_000)).expect("it is due");
@@ -168,6 +168,6 @@ mod tests {
     fn a_record_from_before_is_still_read() {
         let text = r#"{"name":"default-backup-policy","settings":{"interval_seconds":3600,"max_count":24,"user":null,"cos_bucket_name":null}}"#;
         let policy: Policy = serde_json::from_str(text).expect("the form of the first release");
-        assert_eq!((policy.drill_every, policy.created_at, policy.tiers), (1, None, Tiers::default()));
+        assert_eq!((policy.test_every, policy.created_at, policy.tiers), (1, None, Tiers::default()));
     }
 }

@@ -1,4 +1,4 @@
-//! What is kept. The newest good snapshot always is, and so is the newest that was proved.
+//! What is kept. The newest good snapshot always is, and so is the newest that was verified.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use super::{Origin, Policy, Snapshot, SnapshotState};
 /// Snapshots from before upgrades, and those from before restores: so many of each are kept.
 pub const KEPT_BEFORE_CHANGES: usize = 5;
 
-/// Policies' runs that were given up: so many are kept to be seen.
+/// Policies' runs that were abandoned: so many are kept to be seen.
 pub const KEPT_FAILED: usize = 3;
 
 const HOUR: i64 = 3600;
@@ -25,7 +25,7 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
 
     let mut kept: BTreeSet<&str> = BTreeSet::new();
     kept.extend(done().find(|snapshot| snapshot.is_good()).map(name));
-    kept.extend(done().find(|snapshot| snapshot.is_proved()).map(name));
+    kept.extend(done().find(|snapshot| snapshot.is_verified()).map(name));
     for policy in policies {
         keep(policy, done().filter(|snapshot| snapshot.policy() == Some(&policy.name)), &mut kept);
     }
@@ -51,7 +51,7 @@ fn name(snapshot: &Snapshot) -> &str {
     &snapshot.name
 }
 
-/// Keeps of a policy's snapshots, the newest first, what it says. One that failed its drill takes no place.
+/// Keeps of a policy's snapshots, the newest first, what it says. One that failed its restore test takes no place.
 fn keep<'a>(policy: &Policy, snapshots: impl Iterator<Item = &'a Snapshot>, kept: &mut BTreeSet<&'a str>) {
     let good: Vec<&Snapshot> = snapshots.filter(|snapshot| snapshot.is_good()).collect();
     kept.extend(good.iter().take(policy.settings.max_count as usize).map(|snapshot| name(snapshot)));
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
     use crate::{
         backup::{
-            Drill, Tiers,
+            RestoreTestReport, Tiers,
             testing::{manual, policy, taken},
         },
         testing::at,
@@ -87,8 +87,9 @@ mod tests {
         snapshots.iter().map(|snapshot| snapshot.name.as_str()).collect()
     }
 
-    fn failed_drill(mut snapshot: Snapshot) -> Snapshot {
-        snapshot.drill = Some(Drill { at: at(0), passed: false, message: "hash".to_owned(), millis: 0 });
+    fn failed_restore_test(mut snapshot: Snapshot) -> Snapshot {
+        snapshot.restore_test =
+            Some(RestoreTestReport { at: at(0), passed: false, message: "hash".to_owned(), millis: 0 });
         snapshot
     }
 
@@ -113,9 +114,9 @@ mod tests {
     }
 
     #[test]
-    fn the_newest_good_one_stays_where_all_after_it_failed_their_drill() {
+    fn the_newest_good_one_stays_where_all_after_it_failed_their_restore_test() {
         let mut all = vec![taken("p", 100)];
-        all.extend((2..=6).map(|n| failed_drill(taken("p", n * 100))));
+        all.extend((2..=6).map(|n| failed_restore_test(taken("p", n * 100))));
         let gone = surplus(&[policy("p", 100, 1)], &all);
         assert!(!names(&gone).contains(&"p-100"), "{:?}", names(&gone));
         assert_eq!(gone.len(), 5);
@@ -138,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn runs_that_were_given_up_do_not_pile_up() {
+    fn runs_that_were_abandoned_do_not_pile_up() {
         let failed = |n: i64| {
             let mut snapshot = taken("p", n);
             snapshot.state = SnapshotState::Failed;
@@ -150,7 +151,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_newest_good_one_and_the_newest_proved_one_are_never_let_go(
+        fn the_newest_good_one_and_the_newest_verified_one_are_never_let_go(
             seconds in proptest::collection::btree_set(0i64..2_000_000, 1..40),
             verdicts in proptest::collection::vec(0u8..4, 40),
             count in 1u32..5, hourly in 0u32..4, daily in 0u32..4,
@@ -160,15 +161,15 @@ mod tests {
             let all: Vec<Snapshot> = seconds.iter().zip(&verdicts).map(|(second, verdict)| {
                 let mut snapshot = taken("p", *second);
                 match verdict {
-                    0 => snapshot = failed_drill(snapshot),
-                    1 => snapshot.drill = Some(Drill { at: at(*second), passed: true, message: String::new(), millis: 1 }),
+                    0 => snapshot = failed_restore_test(snapshot),
+                    1 => snapshot.restore_test = Some(RestoreTestReport { at: at(*second), passed: true, message: String::new(), millis: 1 }),
                     2 => {}
                     _ => snapshot.state = SnapshotState::Failed,
                 }
                 snapshot
             }).collect();
             let gone = surplus(&[p], &all);
-            for sought in [Snapshot::is_good, Snapshot::is_proved] {
+            for sought in [Snapshot::is_good, Snapshot::is_verified] {
                 if let Some(newest) = all.iter().rev().find(|s| sought(s)) {
                     prop_assert!(gone.iter().all(|s| s.name != newest.name));
                 }

@@ -44,11 +44,12 @@ pub struct Snapshot {
     pub object: String,
     /// What it holds, once it is there.
     pub contents: Option<Contents>,
-    /// How it was last proved.
-    pub drill: Option<Drill>,
+    /// How it was last verified.
+    #[serde(rename = "drill")]
+    pub restore_test: Option<RestoreTestReport>,
     /// A restore test was asked for, whatever its policy says.
-    #[serde(default)]
-    pub drill_wanted: bool,
+    #[serde(default, rename = "drill_wanted")]
+    pub test_wanted: bool,
     /// The other accounts that may make instances of it.
     #[serde(default)]
     pub shared_with: BTreeSet<String>,
@@ -110,7 +111,7 @@ pub enum SnapshotState {
     Running,
     /// There, whole.
     Done,
-    /// Given up.
+    /// Abandoned.
     Failed,
 }
 
@@ -147,7 +148,7 @@ pub struct Contents {
 
 /// The outcome of restoring a snapshot to see whether it can be.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Drill {
+pub struct RestoreTestReport {
     /// When it ended.
     pub at: Timestamp,
     /// Whether what was restored is what the snapshot holds.
@@ -161,7 +162,7 @@ pub struct Drill {
 /// A restore that goes on for longer than this no longer keeps its snapshot from being removed.
 const LONGEST_HOLD: SignedDuration = SignedDuration::from_hours(24);
 
-/// After so many tries a snapshot is given up: the next slot, or its owner, asks for another.
+/// After so many tries a snapshot is abandoned: the next slot, or its owner, asks for another.
 pub const MOST_ATTEMPTS: u32 = 5;
 
 /// The pause after a try that failed: 5 s, 10 s, 20 s … up to five minutes.
@@ -190,8 +191,8 @@ impl Snapshot {
             bucket: None,
             object,
             contents: None,
-            drill: None,
-            drill_wanted: false,
+            restore_test: None,
+            test_wanted: false,
             refusal: None,
             shared_with: BTreeSet::new(),
             deleting: false,
@@ -229,12 +230,14 @@ impl Snapshot {
 
     /// Whether it was taken and nothing is known against it.
     pub fn is_good(&self) -> bool {
-        self.state == SnapshotState::Done && !self.deleting && self.drill.as_ref().is_none_or(|drill| drill.passed)
+        self.state == SnapshotState::Done
+            && !self.deleting
+            && self.restore_test.as_ref().is_none_or(|restore_test| restore_test.passed)
     }
 
     /// Whether it was restored once, and was what it should be.
-    pub fn is_proved(&self) -> bool {
-        self.is_good() && self.drill.is_some()
+    pub fn is_verified(&self) -> bool {
+        self.is_good() && self.restore_test.is_some()
     }
 
     /// Keeps it from being removed until `restore` is done, or has taken all too long.
@@ -343,7 +346,7 @@ mod tests {
     };
 
     #[test]
-    fn a_snapshot_is_tried_with_longer_and_longer_pauses_and_then_given_up() {
+    fn a_snapshot_is_tried_with_longer_and_longer_pauses_and_then_abandoned() {
         let mut snapshot = manual("m", 0);
         let mut pauses = Vec::new();
         while snapshot.is_open() {
@@ -368,13 +371,14 @@ mod tests {
     }
 
     #[test]
-    fn one_that_failed_its_drill_is_not_good() {
+    fn one_that_failed_its_restore_test_is_not_good() {
         let mut snapshot = manual("m", 0);
         snapshot.begin(at(1));
         snapshot.succeed(contents(), at(2));
-        assert!(snapshot.is_good() && !snapshot.is_proved());
-        snapshot.drill = Some(Drill { at: at(3), passed: false, message: "hash differs".into(), millis: 1 });
-        assert!(!snapshot.is_good() && !snapshot.is_proved());
+        assert!(snapshot.is_good() && !snapshot.is_verified());
+        snapshot.restore_test =
+            Some(RestoreTestReport { at: at(3), passed: false, message: "hash differs".into(), millis: 1 });
+        assert!(!snapshot.is_good() && !snapshot.is_verified());
     }
 
     #[test]

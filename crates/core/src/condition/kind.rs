@@ -231,7 +231,7 @@ conditions! {
         advice: "Let the service's key delete objects in the bucket, or end the retention or legal hold there. Snapshots are taken and tested all the same; removing is tried again every few hours."
             / "请允许服务的密钥删除存储桶中的对象，或解除其中的保留期或合法保留。快照的创建和恢复测试不受影响，每隔几小时会重试删除。",
     }
-    /// The last backup that was restored for proof was what it should be.
+    /// The last backup that was restored for a test was what it should be.
     BackupsProved {
         Warning, alert: "EtcdBackupUnproved",
         trouble: "a backup did not pass its restore test" / "备份未通过验证",

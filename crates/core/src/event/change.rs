@@ -1,4 +1,4 @@
-//! What is told of a change of what is recorded.
+//! What is reported of a change of what is recorded.
 
 use jiff::Timestamp;
 
@@ -11,7 +11,7 @@ use crate::{
     status::{MemberPhase, MemberRecord, Phase},
 };
 
-/// What to tell of the change from `before` to `after`, which follows from `observed`.
+/// The events of the change from `before` to `after`, which follows from `observed`.
 pub fn of_change(before: &Status, after: &Status, observed: &Observed, now: Timestamp) -> Vec<Event> {
     let mut events = Vec::new();
     for record in &after.members {
@@ -46,8 +46,8 @@ fn went_down(status: &Status, record: &MemberRecord, observed: &Observed, now: T
 }
 
 /// Emits events for the conditions in `status` that were not reported as they are now, and notes that in them. While a change
-/// that was asked for goes on, what it may interrupt is not told.
-pub fn tell_conditions(status: &mut Status, now: Timestamp) -> Vec<Event> {
+/// that was asked for goes on, what it may interrupt is not reported.
+pub fn report_conditions(status: &mut Status, now: Timestamp) -> Vec<Event> {
     let calm = matches!(status.phase, Phase::Running | Phase::Abnormal);
     let mut events = Vec::new();
     for condition in &mut status.conditions {
@@ -86,7 +86,7 @@ mod tests {
     };
 
     fn emitted(status: &mut Status) -> Vec<(EventKind, Level, String)> {
-        tell_conditions(status, at(9)).into_iter().map(|event| (event.kind, event.level, event.detail)).collect()
+        report_conditions(status, at(9)).into_iter().map(|event| (event.kind, event.level, event.detail)).collect()
     }
 
     fn with(phase: Phase, kind: ConditionKind, holds: bool) -> Status {
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn a_condition_is_told_once_when_it_fails_and_once_when_it_holds_again() {
+    fn a_condition_is_reported_once_when_it_fails_and_once_when_it_holds_again() {
         let mut status = with(Phase::Abnormal, ConditionKind::Quorum, false);
         let raised = (EventKind::ConditionRaised, Level::Error, "Quorum".to_owned());
         assert_eq!(emitted(&mut status), [raised]);
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn what_a_change_interrupts_is_told_only_if_it_outlasts_the_change() {
+    fn what_a_change_interrupts_is_reported_only_if_it_outlasts_the_change() {
         let mut status = with(Phase::Upgrading, ConditionKind::MembersHealthy, false);
         assert_eq!(emitted(&mut status), []);
         status.phase = Phase::Abnormal;
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn what_gets_worse_is_told_again() {
+    fn what_gets_worse_is_reported_again() {
         let mut status = with(Phase::Running, ConditionKind::QuotaLeft, false);
         for (severity, level) in [(Severity::Info, Level::Info), (Severity::Critical, Level::Error)] {
             grade(&mut status.conditions, ConditionKind::QuotaLeft, Some(severity));
@@ -128,7 +128,7 @@ mod tests {
     }
 
     #[test]
-    fn a_status_that_stays_tells_nothing() {
+    fn a_status_that_stays_reports_nothing() {
         let status = with(Phase::Running, ConditionKind::Quorum, true);
         assert_eq!(of_change(&status, &status, &Observed::default(), at(1)), []);
         assert_eq!(emitted(&mut status.clone()), []);

@@ -27,7 +27,7 @@ pub(super) fn rename(inputs: &Inputs<'_>) -> Option<Plan> {
 /// no client is let in before.
 pub(super) fn deliver(inputs: &Inputs<'_>) -> Option<Plan> {
     let wanted = rolling::Wanted::of(inputs);
-    let differs = |record: &MemberRecord, member: &ObservedMember| match member.shows {
+    let differs = |record: &MemberRecord, member: &ObservedMember| match member.presents {
         OnDisk::Same => false,
         OnDisk::OtherCertificates | OnDisk::Ended => true,
         OnDisk::OtherKeys => !wanted.differs(record, member),

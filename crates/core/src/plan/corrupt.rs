@@ -80,7 +80,7 @@ pub fn is_the_only_one_left(status: &Status, observed: &Observed) -> bool {
     observed.membership.as_ref().is_some_and(|peers| peers.len() == 1) && status.members.iter().any(is_removed)
 }
 
-/// While the alarm is raised nothing is as desired, also where a member's hash was not told this time.
+/// While the alarm is raised nothing is as desired, also where a member's hash was not reported this time.
 pub(super) fn unresolved(inputs: &Inputs<'_>) -> Option<Plan> {
     let observed = inputs.observed;
     let voters = observed.membership.as_deref().map_or(inputs.status.members.len(), crate::membership::holders);
@@ -106,7 +106,7 @@ pub fn agreement(hashes: &[KeysHash], voters: usize) -> Agreement<'_> {
     if agreeing(most) >= quorum(voters) {
         return Agreement::Majority(most);
     }
-    // Those that have told nothing may all hold the same, or what one of the others has.
+    // Those that have not answered may all hold the same, or what one of the others has.
     let untold = voters.saturating_sub(hashes.len());
     let may_have = |one: &KeysHash| voters.saturating_sub(hashes.iter().filter(|h| h.differs_from(one)).count());
     let possible = untold.max(hashes.iter().map(may_have).max().unwrap_or_default());

@@ -76,10 +76,10 @@ fn wanted_backends(status: &Status, observed: &Observed, cluster_id: u64) -> Vec
     if !healthy.is_empty() {
         return healthy;
     }
-    let silent = clients_of(status, observed, |m| m.serving().is_none());
+    let unresponsive = clients_of(status, observed, |m| m.serving().is_none());
     let kept: Vec<SocketAddr> =
-        silent.iter().filter(|client| observed.endpoint.backends.contains(client)).copied().collect();
-    if kept.is_empty() { silent } else { kept }
+        unresponsive.iter().filter(|client| observed.endpoint.backends.contains(client)).copied().collect();
+    if kept.is_empty() { unresponsive } else { kept }
 }
 
 /// Where the members serve clients that serve, belong to this cluster and have a vote.

@@ -15,7 +15,7 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Option<PublicRoute> {
     let listen = inputs.status.public.as_ref()?.listen;
     let seen = inputs.observed.endpoint.public.as_ref();
     let is_open = seen.is_some_and(|public| public.route.listen == listen);
-    let ready = is_open || shows_its_name(inputs.instance, inputs.observed);
+    let ready = is_open || presents_its_name(inputs.instance, inputs.observed);
     (ready && is_guarded(inputs.instance, inputs.observed, is_open))
         .then(|| PublicRoute { listen, allowed: wanted.allowed.clone() })
 }
@@ -42,7 +42,7 @@ pub fn not_public(instance: &Instance, observed: &Observed) -> Reason {
     if !is_guarded(instance, observed, seen.is_some()) {
         return Fact::PublicAddressUnguarded.into();
     }
-    if !shows_its_name(instance, observed) {
+    if !presents_its_name(instance, observed) {
         return Fact::PublicAddressNotCertified.into();
     }
     Fact::PublicAddressClosed.into()
@@ -55,8 +55,8 @@ fn is_guarded(instance: &Instance, observed: &Observed, is_open: bool) -> bool {
 }
 
 /// Whether clients that verify the server would accept it, as far as members that run can tell.
-fn shows_its_name(instance: &Instance, observed: &Observed) -> bool {
+fn presents_its_name(instance: &Instance, observed: &Observed) -> bool {
     let mut running = observed.members.iter().filter(|member| member.process == Process::Running);
     let mut leaves = observed.issued.leaves.iter();
-    !instance.spec.security.https || (running.all(|m| m.shows == OnDisk::Same) && leaves.all(|leaf| leaf.named))
+    !instance.spec.security.https || (running.all(|m| m.presents == OnDisk::Same) && leaves.all(|leaf| leaf.named))
 }

@@ -58,7 +58,7 @@ fn outside(inputs: &Inputs<'_>, record: &MemberRecord, member: Option<&ObservedM
     if !needless && member.is_some_and(|member| member.data.doubt().is_some()) {
         return None;
     }
-    // Data goes only where the cluster has told that its member was removed. Of what no ID is known it has not.
+    // Data goes only where the cluster has reported that its member was removed. Of what no ID is known it has not.
     if member.is_some_and(|member| member.data.is_present()) && inputs.identity(record).is_none() {
         return Some(Action::Quarantine { ordinals }.because(because));
     }
@@ -194,8 +194,8 @@ fn places<'a>(inputs: &Inputs<'a>) -> Slots<'a> {
 /// Whether a member did not come back by being started again, cannot be started, or has run without serving for a while.
 fn is_failing(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
     if member.process == Process::Running {
-        let silent = record.unresponsive_since.filter(|_| member.serving().is_none());
-        return silent.is_some_and(|since| inputs.now.duration_since(since) >= SPARE_TIMEOUT);
+        let unresponsive = record.unresponsive_since.filter(|_| member.serving().is_none());
+        return unresponsive.is_some_and(|since| inputs.now.duration_since(since) >= SPARE_TIMEOUT);
     }
     member.data.doubt().is_some() || inputs.last_end(record, member).is_some_and(|end| end.times >= 2)
 }

@@ -33,11 +33,11 @@ pub(super) fn put_back(inputs: &Inputs<'_>) -> Option<Plan> {
         return Some(Action::RemoveStranger { id: peer.id }.because(super::membership::never_started(peer)));
     }
     // They have each other's: one makes room. No member serves peers at port 1.
-    let aside = |record: &MemberRecord| format!("https://{}:1", record.peer.ip());
+    let temporary = |record: &MemberRecord| format!("https://{}:1", record.peer.ip());
     let is_ours = |peer: &Peer| listed().any(|(_, own)| own.id == peer.id);
     let swapped = listed().filter(changed).filter(|pair| holder(pair).is_some_and(is_ours));
-    if let Some((record, peer)) = swapped.into_iter().find(|(record, peer)| peer.urls != [aside(record)]) {
-        let (ordinal, id, url) = (record.ordinal, peer.id, aside(record));
+    if let Some((record, peer)) = swapped.into_iter().find(|(record, peer)| peer.urls != [temporary(record)]) {
+        let (ordinal, id, url) = (record.ordinal, peer.id, temporary(record));
         return Some(Action::PutPeerUrlBack { ordinal, id, url }.because(edited(record, peer)));
     }
     Some(Plan::wait(None, Fact::PeerUrlTaken { ordinal: first.ordinal }))

@@ -101,7 +101,7 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
         return Some(restart::missing(inputs));
     }
     let choice = loss.choice()?;
-    let waited = match loss.silent.len() {
+    let waited = match loss.unresponsive.len() {
         _ if loss.costs_nothing() && !asked => STRANGER_GRACE,
         0 => GRACE,
         _ => TIMEOUT,

@@ -22,11 +22,11 @@ pub(super) fn dead_members(inputs: &Inputs<'_>) -> Option<Plan> {
 /// removed is refused by the others. Where one serves, the list can be waited for; so it can where a member runs
 /// that only presents what has ended, and tells once it has other certificates.
 pub(super) fn may_be_listed(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
-    let will_tell = |member: &ObservedMember| member.process == Process::Running && member.shows == OnDisk::Ended;
+    let will_list = |member: &ObservedMember| member.process == Process::Running && member.presents == OnDisk::Ended;
     let observed = inputs.observed;
-    let none_tells =
-        observed.membership.is_none() && inputs.serving().is_empty() && !observed.members.iter().any(will_tell);
-    inputs.peer(record).is_some() || none_tells
+    let none_lists =
+        observed.membership.is_none() && inputs.serving().is_empty() && !observed.members.iter().any(will_list);
+    inputs.peer(record).is_some() || none_lists
 }
 
 /// Brings what a member that does not run takes to be started. After all that heals without it: what cannot be had

@@ -39,8 +39,8 @@ fn every_state_of_three_members_keeps_the_rules_and_arrives() {
 
 #[test]
 fn every_state_of_five_members_keeps_the_rules_and_arrives() {
-    let told_apart: Vec<Member> = Member::ALL.into_iter().filter(|m| *m != Member::Unasked).collect();
-    explore(5, &told_apart, false);
+    let distinguished: Vec<Member> = Member::ALL.into_iter().filter(|m| *m != Member::Unasked).collect();
+    explore(5, &distinguished, false);
 }
 
 /// Checks every state; `ordered`: also those that differ only in which member is which.

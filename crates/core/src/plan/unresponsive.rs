@@ -48,7 +48,7 @@ pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMe
     all_run && heard && !answers(member.ordinal)
 }
 
-/// Ends the process of a member that has been silent for long, where the others do without it or it is no use to them
+/// Ends the process of a member that has been unresponsive for long, where the others do without it or it is no use to them
 /// as it is: its restart follows, and its time begins anew.
 pub(super) fn restart(inputs: &Inputs<'_>) -> Option<Plan> {
     find(inputs, |record| {
@@ -65,15 +65,16 @@ pub(super) fn restart_founder(inputs: &Inputs<'_>) -> Option<Plan> {
 fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord) -> bool) -> Option<Plan> {
     let Inputs { status, observed, now, .. } = *inputs;
     let record = status.members.iter().find(|record| {
-        let silent = observed.member(record.ordinal).is_some_and(|member| is_unresponsive(status, observed, member));
+        let unresponsive =
+            observed.member(record.ordinal).is_some_and(|member| is_unresponsive(status, observed, member));
         let enough = timeout_with(observed, record.restarted_unresponsive);
         let is_requested = inputs.is_requested(OperationKind::RestartMembers, record.ordinal);
         let enough = if is_requested { REQUESTED_TIMEOUT } else { enough };
         let long = record.unresponsive_since.is_some_and(|since| now.duration_since(since) >= enough);
         // It reads its CAs at its start only: waiting does not help.
-        let in_vain = observed.member(record.ordinal).is_some_and(|member| member.trusts_nobody)
+        let in_vain = observed.member(record.ordinal).is_some_and(|member| member.trusts_no_ca)
             && !observed.issued.authority_fails(now);
-        silent && (long || in_vain) && is_spared(record)
+        unresponsive && (long || in_vain) && is_spared(record)
     })?;
     let ordinal = record.ordinal;
     let because =

@@ -208,7 +208,7 @@ fn a_member_that_outgrows_its_disk_is_named() {
 }
 
 #[test]
-fn limits_that_are_not_in_force_are_told() {
+fn limits_that_are_not_in_force_are_reported() {
     let mut seen = well();
     seen.2.members[0].unlimited = Some("cgroups are read-only".to_owned());
     let reported = condition(ConditionKind::ResourcesLimited, &seen);
@@ -216,7 +216,7 @@ fn limits_that_are_not_in_force_are_told() {
 }
 
 #[test]
-fn certificates_that_were_not_replaced_in_time_are_told_with_the_first_that_ends() {
+fn certificates_that_were_not_replaced_in_time_are_reported_with_the_first_that_ends() {
     let (instance, status, mut seen) = well();
     let leaf = |holder, until| Leaf {
         holder,

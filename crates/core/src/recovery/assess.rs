@@ -33,7 +33,7 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
         listed: listed.is_some(),
         voters: 0,
         lost: Vec::new(),
-        silent: Vec::new(),
+        unresponsive: Vec::new(),
         survivors: Vec::new(),
         misplaced: Vec::new(),
         strangers: 0,
@@ -55,7 +55,7 @@ pub fn assess(status: &Status, observed: &Observed, now: Timestamp) -> Option<Qu
                 });
             }
             // A process that goes on without its directory has its vote until it ends.
-            _ if data || doubt || runs => loss.silent.push(record.ordinal),
+            _ if data || doubt || runs => loss.unresponsive.push(record.ordinal),
             _ => {
                 loss.lost.push(LostVoter::Member(record.ordinal));
                 continue;

@@ -9,13 +9,13 @@ use crate::clock::Boot;
 const NOT_SET: SignedDuration = SignedDuration::from_secs(2);
 
 /// A cluster that is not as desired is observed again within this.
-const LOOKED_AGAIN: SignedDuration = SignedDuration::from_secs(3);
+const OBSERVED_AGAIN: SignedDuration = SignedDuration::from_secs(3);
 
 impl Status {
     /// Keeps the durations that are measured from times in this record what they are, where the clock was set since: those
     /// times are expressed by the clock as it is now. Answers whether anything changed.
     ///
-    /// Without it a clock that is set forward ends a member that has just become silent, or the overlap of two CAs; one
+    /// Without it a clock that is set forward ends a member that has just become unresponsive, or the overlap of two CAs; one
     /// that is set back keeps both from ever coming.
     pub fn keep_time(&mut self, boot: Boot, now: Timestamp) -> bool {
         let set_by = match &self.clock {
@@ -41,14 +41,14 @@ impl Status {
     /// for a moment when it wakes. The last observation ended at `watched_until`; absent where the control plane has just
     /// started. Answers whether anything changed.
     pub fn leave_out_unwatched(&mut self, watched_until: Option<Timestamp>, now: Timestamp) -> bool {
-        let unwatched = watched_until.map(|until| now.duration_since(until).saturating_sub(LOOKED_AGAIN));
+        let unwatched = watched_until.map(|until| now.duration_since(until).saturating_sub(OBSERVED_AGAIN));
         if unwatched.is_some_and(|unwatched| !unwatched.is_positive()) {
             return false;
         }
-        let silent = self.members.iter_mut().filter_map(|member| member.unresponsive_since.as_mut());
+        let unresponsive = self.members.iter_mut().filter_map(|member| member.unresponsive_since.as_mut());
         let mut moved = false;
         let is_lost = self.quorum.loss().is_some();
-        for since in silent.chain(self.quorum.times().filter(|_| is_lost)) {
+        for since in unresponsive.chain(self.quorum.times().filter(|_| is_lost)) {
             let counted = unwatched.and_then(|unwatched| since.saturating_add(unwatched).ok());
             let counted = counted.unwrap_or(now).min(now);
             moved |= std::mem::replace(since, counted) != counted;
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn a_clock_that_nobody_set_changes_nothing_and_after_a_start_only_the_future_goes() {
+    fn a_clock_that_no_one_set_changes_nothing_and_after_a_start_only_the_future_goes() {
         let mut unset = status();
         assert!(!unset.keep_time(boot("a", 101), at(5000)));
         assert_eq!(unset, status());
@@ -142,7 +142,7 @@ mod tests {
     }
 
     /// For how many seconds a member counts as unresponsive at 2000, which was so first at 1000.
-    fn silent_for(watched_until: Option<i64>) -> i64 {
+    fn unresponsive_for(watched_until: Option<i64>) -> i64 {
         let mut status = testing::status(1);
         status.members[0].unresponsive_since = Some(at(1000));
         let changed = status.leave_out_unwatched(watched_until.map(at), at(2000));
@@ -153,8 +153,8 @@ mod tests {
 
     #[test]
     fn time_without_observations_does_not_count() {
-        assert_eq!(silent_for(Some(1998)), 1000, "observed all the time");
-        assert_eq!(silent_for(Some(1500)), 503, "not observed for 500 s");
-        assert_eq!(silent_for(None), 0, "the control plane has just started");
+        assert_eq!(unresponsive_for(Some(1998)), 1000, "observed all the time");
+        assert_eq!(unresponsive_for(Some(1500)), 503, "not observed for 500 s");
+        assert_eq!(unresponsive_for(None), 0, "the control plane has just started");
     }
 }

@@ -115,7 +115,7 @@ impl Known {
         self.consistent_index = self.consistent_index.or(other.consistent_index);
     }
 
-    fn look_at(&mut self, key: &[u8], value: &[u8]) {
+    fn inspect(&mut self, key: &[u8], value: &[u8]) {
         let number = || value.first_chunk().map(|bytes| u64::from_be_bytes(*bytes));
         match key {
             b"scheduledCompactRev" => self.scheduled_compaction = number().map(u64::cast_signed),
@@ -176,7 +176,7 @@ pub(super) fn parse_leaf(page: &[u8], until: i64) -> io::Result<Leaf> {
             last = revision;
         } else {
             last = 0;
-            known.look_at(key, value);
+            known.inspect(key, value);
         }
         has_buckets |= flags & BUCKET != 0;
         entries += 1;

@@ -210,14 +210,14 @@ static LISTENING: Mutex<()> = Mutex::new(());
 
 /// Starts a process.
 pub fn spawn(command: &mut Command) -> Child {
-    let _nobody_listens = LISTENING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _no_listener = LISTENING.lock().unwrap_or_else(PoisonError::into_inner);
     command.spawn().unwrap()
 }
 
 /// A loopback address of which no other process uses the standard ports.
 pub fn addresses() -> (SocketAddr, SocketAddr) {
     static NEXT: AtomicU32 = AtomicU32::new(0);
-    let _nobody_forks = LISTENING.lock().unwrap_or_else(PoisonError::into_inner);
+    let _no_forks = LISTENING.lock().unwrap_or_else(PoisonError::into_inner);
     loop {
         // Beyond what instances of a service on this machine are given.
         let number = std::process::id().wrapping_mul(101).wrapping_add(NEXT.fetch_add(1, Ordering::Relaxed));

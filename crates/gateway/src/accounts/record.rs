@@ -117,7 +117,7 @@ pub(super) struct KeyRecord {
 }
 
 pub(super) fn account_key(account: &str) -> String {
-    format!("{ACCOUNT_PREFIX}{account}")
+    [ACCOUNT_PREFIX, account].concat()
 }
 
 pub(super) fn user_key(account: &str, user: &str) -> String {
@@ -141,7 +141,7 @@ pub(super) fn policy_key(account: &str, id: u64) -> String {
 }
 
 pub(super) fn secret_id_key(secret_id: &str) -> String {
-    format!("{KEY_PREFIX}{secret_id}")
+    [KEY_PREFIX, secret_id].concat()
 }
 
 /// The IDs of policies, each with when it was attached.

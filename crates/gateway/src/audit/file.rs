@@ -1,4 +1,4 @@
-//! A file of lines that is put aside when it has grown.
+//! A file of lines that is rotated when it has grown.
 
 use std::fs::{File, OpenOptions, Permissions};
 use std::io::{self, Write};
@@ -84,7 +84,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_put_aside_by_size_and_the_oldest_leaves() {
+    fn it_is_rotated_by_size_and_the_oldest_leaves() {
         let folder = tempfile::tempdir().unwrap();
         let options = AuditOptions { path: folder.path().join("audit.log"), max_bytes: 20, files: 3 };
         let mut file = RotatedFile::open(options).unwrap();

@@ -14,7 +14,7 @@ use crate::options::AuditOptions;
 
 /// Bytes that are read at once.
 const CHUNK: u64 = 64 << 10;
-/// The beginning of a line that is longer than this is given up on.
+/// The beginning of a line that is longer than this is dropped.
 const LONGEST: usize = 1 << 20;
 /// Bytes that one request goes through: the next page has more.
 const BUDGET: u64 = 32 << 20;
@@ -54,7 +54,7 @@ pub(crate) struct AuditRecord {
     pub milliseconds: u64,
 }
 
-/// What a look found.
+/// What an observation found.
 #[derive(Debug, Default, PartialEq)]
 pub(crate) struct Page {
     /// Newest first.

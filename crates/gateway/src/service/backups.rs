@@ -78,7 +78,7 @@ fn shown(snapshot: &Snapshot, transferred: Option<Transferred>) -> EtcdBackup {
         Origin::BeforeUpgrade { .. } => "before_upgrade",
         Origin::BeforeRestore { .. } => "before_restore",
     };
-    let (contents, drill) = (snapshot.contents.as_ref(), snapshot.drill.as_ref());
+    let (contents, restore_test) = (snapshot.contents.as_ref(), snapshot.restore_test.as_ref());
     EtcdBackup {
         name: snapshot.name.clone(),
         state: state(snapshot).to_owned(),
@@ -98,15 +98,15 @@ fn shown(snapshot: &Snapshot, transferred: Option<Transferred>) -> EtcdBackup {
         shared_with: snapshot.shared_with.iter().cloned().collect(),
         attempts: snapshot.attempts.into(),
         failed_msg: snapshot.message.clone(),
-        proof_state: match drill {
+        proof_state: match restore_test {
             None => "none",
-            Some(drill) if drill.passed => "passed",
+            Some(restore_test) if restore_test.passed => "passed",
             Some(_) => "failed",
         }
         .to_owned(),
-        proved_at: drill.map(|drill| time(drill.at)),
-        proof_millis: drill.map(|drill| drill.millis),
-        proof_msg: drill.map(|drill| drill.message.clone()).unwrap_or_default(),
+        proved_at: restore_test.map(|restore_test| time(restore_test.at)),
+        proof_millis: restore_test.map(|restore_test| restore_test.millis),
+        proof_msg: restore_test.map(|restore_test| restore_test.message.clone()).unwrap_or_default(),
     }
 }
 
@@ -118,7 +118,7 @@ fn shown_policy(instance: &Instance, policy: &Policy, now: Timestamp) -> EtcdBac
         keep_hourly: policy.tiers.hourly.into(),
         keep_daily: policy.tiers.daily.into(),
         keep_weekly: policy.tiers.weekly.into(),
-        prove_every: policy.drill_every.into(),
+        prove_every: policy.test_every.into(),
         last_slot: policy.last_slot.map(time),
         next_slot: time(policy.next_slot(&instance.id, instance.created_at, now)),
     }

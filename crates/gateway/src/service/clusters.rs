@@ -57,7 +57,7 @@ impl Service {
 }
 
 /// No member answered; why is for the log alone.
-pub(super) fn silent(id: &InstanceId, reason: &str) -> Error {
+pub(super) fn unresponsive(id: &InstanceId, reason: &str) -> Error {
     tracing::warn!(instance = %id, reason, "no member answers a request");
     Error::new(
         Code::ResourceUnavailable,

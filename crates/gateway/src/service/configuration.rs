@@ -57,7 +57,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
             let mut monitor = None;
             if let Some(watch) = &watch {
                 let current = self.stored(context, id).await?.value;
-                // The same as before needs no look at whether it serves: nothing is changed.
+                // The same as before needs no observation of whether it serves: nothing is changed.
                 if !is_same(&current, watch) {
                     let (chosen, extra) = self.choose(context, watch).await?;
                     monitor = Some(chosen);

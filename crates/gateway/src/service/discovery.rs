@@ -1,4 +1,4 @@
-//! What a Prometheus is told of its targets, by HTTP service discovery.
+//! What a Prometheus learns of its targets, by HTTP service discovery.
 
 use std::sync::Arc;
 

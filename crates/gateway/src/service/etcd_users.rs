@@ -18,7 +18,7 @@ use cetcd_etcd::{
 };
 use rand::distr::{Alphanumeric, SampleString};
 
-use super::{Service, clusters::silent};
+use super::{Service, clusters::unresponsive};
 use crate::{Context, Handler, dry_run};
 
 /// The longest page of users or roles, and the length of one where the request does not say.
@@ -42,7 +42,7 @@ impl Handler<DescribeEtcdUsers> for Service {
         let part = part(request.offset, request.limit);
         let users = self.clusters.users(&instance, &through, part);
         let (users, auth_enabled) = tokio::try_join!(users, self.clusters.auth_enabled(&instance, &through))
-            .map_err(|reason| silent(&instance.id, &reason))?;
+            .map_err(|reason| unresponsive(&instance.id, &reason))?;
         Ok(DescribeEtcdUsersResponse {
             users: Some(users.items.into_iter().map(|user| EtcdUser { name: user.name, roles: user.roles }).collect()),
             total_count: users.total as u64,
@@ -60,7 +60,7 @@ impl Handler<DescribeEtcdRoles> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         let part = part(request.offset, request.limit);
         let roles = self.clusters.roles(&instance, &self.answering(&instance.id), part).await;
-        let roles = roles.map_err(|reason| silent(&instance.id, &reason))?;
+        let roles = roles.map_err(|reason| unresponsive(&instance.id, &reason))?;
         let shown =
             |role: Role| EtcdRole { name: role.name, permissions: role.permissions.iter().map(described).collect() };
         Ok(DescribeEtcdRolesResponse {
@@ -99,7 +99,7 @@ impl Handler<SetEtcdRole> for Service {
         for (number, permission) in request.permissions.iter().enumerate() {
             let place = format!("Permissions.{number}");
             let wanted = read(&place, permission)?;
-            if permissions.iter().any(|other| other.from == wanted.from && other.to == wanted.to) {
+            if permissions.iter().any(|other| other.is_of_the_same_keys(&wanted)) {
                 return Err(invalid(&place, "the same keys are named before it", "与前面的权限范围相同"));
             }
             permissions.push(wanted);
@@ -146,12 +146,12 @@ impl Service {
                 format!("etcd refuses this change: {reason}"),
                 format!("etcd 拒绝了此变更：{reason}"),
             )),
-            Err(error) => Err(silent(&instance.id, &error.to_string())),
+            Err(error) => Err(unresponsive(&instance.id, &error.to_string())),
         }
     }
 }
 
-/// Without them nobody could manage the others, and this service could not work on the cluster.
+/// Without them no one could manage the others, and this service could not work on the cluster.
 fn refuse_root(name: &str) -> Result<(), Error> {
     if name != ROOT {
         return Ok(());

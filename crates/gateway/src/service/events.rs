@@ -1,6 +1,6 @@
-//! DescribeEtcdEvents and OpenEtcdEventStream: what happened to an instance, and being told when something has changed.
+//! DescribeEtcdEvents and OpenEtcdEventStream: what happened to an instance, and a notice when something has changed.
 //!
-//! What the controller told is read from the store, not from the view: it would be most of the view's memory, and is
+//! What the controller reported is read from the store, not from the view: it would be most of the view's memory, and is
 //! looked at seldom. What is known of tasks is in the view anyway, and is told from there.
 
 mod text;

@@ -23,7 +23,7 @@ use crate::{Context, Handler};
 const UPGRADE_FAILED: [&str; 2] = ["its last upgrade failed", "上一次升级失败"];
 
 impl Handler<DescribeEtcdHealth> for Service {
-    /// Before the controller's first look nothing is known, and nothing is healthy.
+    /// Before the controller's first observation nothing is known, and nothing is healthy.
     async fn handle(
         &self,
         context: &Context,

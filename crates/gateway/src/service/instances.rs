@@ -43,7 +43,7 @@ impl Handler<DescribeEtcdInstances> for Service {
         let page = lookup::page(found, request.offset, request.limit, DEFAULT_PAGE, LONGEST_PAGE);
         let etcds = page.map(|instance| {
             let status = self.view.status(&instance.id);
-            // The look through the tasks is for those only that have not converged.
+            // The search through the tasks is for those only that have not converged.
             let converged = status.as_ref().is_some_and(|status| status.observed_generation >= instance.generation);
             let changing = if converged { None } else { self.changing_task(&instance.id) };
             shown(&instance, status.as_deref(), changing.map(|task| task.kind), context.now)
@@ -122,7 +122,7 @@ fn shown(instance: &Instance, status: Option<&Status>, changing: Option<TaskKind
 fn shown_member(id: &InstanceId, member: &MemberRecord, wanted: &str) -> EtcdMember {
     let version = match member.version.as_deref() {
         Some(seen) if seen.starts_with('v') => seen.to_owned(),
-        Some(seen) => format!("v{seen}"),
+        Some(seen) => ["v", seen].concat(),
         None => wanted.to_owned(),
     };
     EtcdMember {

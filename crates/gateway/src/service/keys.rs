@@ -1,5 +1,5 @@
 //! DescribeEtcdKeys: looking into an instance, where the operator of the service allows that. Nothing is written, pages
-//! are short and have no values, and of a value only so much is shown: no look costs a cluster more than a small read.
+//! are short and have no values, and of a value only so much is shown: no request costs a cluster more than a small read.
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
@@ -9,7 +9,7 @@ use cetcd_api::{
 };
 use cetcd_etcd::browse::{FoundKey, KeyRange};
 
-use super::{Service, clusters::silent};
+use super::{Service, clusters::unresponsive};
 use crate::{Context, Handler};
 
 /// Keys a page where the request does not say.
@@ -41,7 +41,7 @@ impl Handler<DescribeEtcdKeys> for Service {
             KeyRange::page(request.prefix.unwrap_or_default().into_bytes(), after.as_deref(), limit)
         };
         let page = self.clusters.keys(&instance, &self.answering(&instance.id), &range).await;
-        let page = page.map_err(|reason| silent(&instance.id, &reason))?;
+        let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
         let next = page.keys.last().filter(|_| page.more && !with_value).map(|last| BASE64_STANDARD.encode(&last.key));
         Ok(DescribeEtcdKeysResponse {
             keys: Some(page.keys.into_iter().map(|key| shown(key, with_value)).collect()),

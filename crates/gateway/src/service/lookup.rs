@@ -20,7 +20,9 @@ impl Service {
     /// All such instances, the oldest first.
     pub(super) fn all(&self, context: &Context) -> Vec<Arc<Instance>> {
         let mut found = self.view.instances_of(&context.account, &context.region);
-        found.retain(|instance| context.may(&context.instance(instance.id.as_str())));
+        if !context.access.is_root() {
+            found.retain(|instance| context.may(&context.instance(instance.id.as_str())));
+        }
         found
     }
 

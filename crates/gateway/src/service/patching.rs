@@ -18,13 +18,15 @@ use crate::Handler;
 /// An instance whose upgrade failed or was cancelled is left alone for so long.
 const AFTER_FAILURE: SignedDuration = SignedDuration::from_hours(24);
 
+/// How the name of a snapshot begins that is taken for a patch.
+const SNAPSHOT: &str = "before-patch-";
+
 impl Service {
     /// Begins what is due, so that at most `at_once` such instances are being upgraded. What fails is tried again at the next
     /// call.
     pub async fn patch(&self, policies: &Policies, at_once: usize, now: Timestamp) {
-        let records = |id| Some((self.view.instance(&id)?.value, self.view.status(&id)?));
-        let all: Vec<_> =
-            self.view.instance_ids().into_iter().filter_map(records).filter(|(one, _)| one.spec.auto_patch).collect();
+        let patched = self.view.instances_where(|instance| instance.spec.auto_patch);
+        let all: Vec<_> = patched.iter().filter_map(|one| Some((one.as_ref(), self.view.status(&one.id)?))).collect();
         if all.is_empty() {
             return;
         }
@@ -36,7 +38,15 @@ impl Service {
         let upgrades = |instance: &Instance| {
             self.view.tasks_about(&instance.id).into_iter().filter(|task| task.kind == TaskKind::UpgradeInstance)
         };
-        let mut under_way = all.iter().filter(|(instance, _)| upgrades(instance).any(|task| task.is_open())).count();
+        let is_under_way = |instance: &Instance| {
+            upgrades(instance).any(|task| task.is_open())
+                || self
+                    .view
+                    .snapshots_of(&instance.id)
+                    .iter()
+                    .any(|one| one.is_open() && one.name.starts_with(SNAPSHOT))
+        };
+        let mut under_way = all.iter().filter(|(instance, _)| is_under_way(instance)).count();
         for (instance, status) in &all {
             if under_way >= at_once {
                 return;
@@ -62,7 +72,7 @@ impl Service {
         let (instance_id, context) = (instance.id.to_string(), as_root(instance, now));
         match patch {
             Patch::TakeSnapshot => {
-                let snapshot_name = format!("before-patch-{}", now.strftime("%Y%m%d-%H%M%S"));
+                let snapshot_name = format!("{SNAPSHOT}{}", now.strftime("%Y%m%d-%H%M%S"));
                 let request = CreateEtcdSnapshotRequest { instance_id, snapshot_name, user: None, password: None };
                 Handler::<CreateEtcdSnapshot>::handle(self, &context, request).await.map(drop)
             }

@@ -60,7 +60,7 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
 }
 
 impl Handler<ModifyEtcdSnapshotPolicy> for Service {
-    /// What is left out or null stays, the password above all: nobody can read it to send it again. An empty User
+    /// What is left out or null stays, the password above all: no one can read it to send it again. An empty User
     /// takes user and password away.
     async fn handle(
         &self,
@@ -105,7 +105,7 @@ impl Handler<ModifyEtcdSnapshotRetention> for Service {
                 (request.keep_hourly, &mut policy.tiers.hourly),
                 (request.keep_daily, &mut policy.tiers.daily),
                 (request.keep_weekly, &mut policy.tiers.weekly),
-                (request.prove_every, &mut policy.drill_every),
+                (request.prove_every, &mut policy.test_every),
             ] {
                 // The declaration keeps them within 1000.
                 *field = wanted.and_then(|wanted| u32::try_from(wanted).ok()).unwrap_or(*field);

@@ -193,8 +193,10 @@ fn not_yours(source: &InstanceId, name: &str) -> Error {
 fn restorable(snapshot: &Snapshot) -> Result<&Contents, Error> {
     let contents = snapshot.contents.as_ref().filter(|_| snapshot.state == SnapshotState::Done && !snapshot.deleting);
     let contents = contents.ok_or_else(|| not_taken(snapshot))?;
-    let Some(drill) = snapshot.drill.as_ref().filter(|drill| !drill.passed) else { return Ok(contents) };
-    let (name, reason) = (&snapshot.name, &drill.message);
+    let Some(restore_test) = snapshot.restore_test.as_ref().filter(|restore_test| !restore_test.passed) else {
+        return Ok(contents);
+    };
+    let (name, reason) = (&snapshot.name, &restore_test.message);
     Err(Error::new(
         Code::OperationDenied,
         format!(

@@ -31,7 +31,7 @@ use crate::{Context, Handler};
 const MOST_SNAPSHOTS: usize = 4096;
 
 impl Handler<CreateEtcdSnapshot> for Service {
-    /// Beside whatever else goes on: a snapshot changes nothing. A name is free again once its snapshot was given up.
+    /// Beside whatever else goes on: a snapshot changes nothing. A name is free again once its snapshot was abandoned.
     async fn handle(
         &self,
         context: &Context,
@@ -83,7 +83,7 @@ impl Handler<CreateEtcdSnapshot> for Service {
 }
 
 impl Handler<DescribeEtcdSnapshots> for Service {
-    /// Those that are there, the newest first. What is still being taken, or was given up, is shown by
+    /// Those that are there, the newest first. What is still being taken, or was abandoned, is shown by
     /// DescribeEtcdBackups and by its task.
     async fn handle(
         &self,
@@ -149,8 +149,8 @@ impl Handler<VerifyEtcdSnapshot> for Service {
             if snapshot.state != SnapshotState::Done {
                 return Err(not_taken(snapshot));
             }
-            snapshot.drill = None;
-            snapshot.drill_wanted = true;
+            snapshot.restore_test = None;
+            snapshot.test_wanted = true;
             Ok(())
         })
         .await?;
@@ -199,7 +199,7 @@ impl Service {
             let _alone = self.queues.enter(id).await;
             let parsed = InstanceId::parse(id).ok_or_else(|| Error::instance_not_found(id))?;
             let found = self.stored_snapshot(&parsed, name).await?;
-            // Of somebody else's instance not even the names of snapshots are told.
+            // Of someone else's instance not even the names of snapshots are reported.
             let callers = |s: &Snapshot| s.account == *context.account && s.region == *context.region;
             let Some(record) = found.filter(|record| callers(&record.value)) else {
                 self.visible_snapshots(context, id)?;

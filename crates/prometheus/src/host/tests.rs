@@ -72,13 +72,13 @@ async fn both_are_started_with_their_files_adopted_and_removed_without_a_trace()
     assert_eq!(arguments(&folder.join("grafana")).await[0], "server");
     drop(first);
     let second = watchers(root.path()).await;
-    let look = second.look(&id(), wanted.ours.as_ref()).await;
-    assert!(look.problem.is_some_and(|problem| problem.contains("no answer")), "it runs, and answers nobody");
-    assert_eq!(look.jobs.len(), 1);
+    let observation = second.observe(&id(), wanted.ours.as_ref()).await;
+    assert!(observation.problem.is_some_and(|problem| problem.contains("no answer")), "it runs, and answers nobody");
+    assert_eq!(observation.jobs.len(), 1);
     second.remove(&id()).await.unwrap();
     assert!(!folder.exists());
-    let look = second.look(&id(), wanted.ours.as_ref()).await;
-    assert_eq!(look.problem.as_deref(), Some("it is not started yet"));
+    let observation = second.observe(&id(), wanted.ours.as_ref()).await;
+    assert_eq!(observation.problem.as_deref(), Some("it is not started yet"));
 }
 
 #[tokio::test]
@@ -97,7 +97,7 @@ async fn what_goes_goes_from_the_files_though_there_is_no_binary_any_more() {
     for instances in [&["etcd-aaaaaaaa"][..], &[]] {
         let wanted = wanted(instances);
         assert!(matches!(watchers.ensure(&wanted).await, Err(Error::NoBinary)));
-        assert_eq!(watchers.look(&id(), wanted.ours.as_ref()).await.jobs.len(), instances.len());
+        assert_eq!(watchers.observe(&id(), wanted.ours.as_ref()).await.jobs.len(), instances.len());
     }
 }
 

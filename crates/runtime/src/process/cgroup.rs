@@ -227,7 +227,7 @@ mod tests {
     }
 
     #[test]
-    fn without_control_groups_the_reason_is_told() {
+    fn without_control_groups_the_reason_is_reported() {
         let root = tempfile::tempdir().unwrap();
         let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime")));
         assert!(limits.unlimited.unwrap().contains("not a hierarchy"));

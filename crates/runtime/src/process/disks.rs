@@ -19,7 +19,7 @@ pub struct Place {
 
 /// What is free there. Places on one file system are one; those that are not there, or cannot be looked at, are left out.
 /// Blocks for as long as the file systems do.
-pub fn look(places: &[Place]) -> Vec<Disk> {
+pub fn measure(places: &[Place]) -> Vec<Disk> {
     let machine = cetcd_host::boot_id().unwrap_or_default();
     merged(places.iter().filter_map(|place| {
         let (folder, state) = (std::fs::metadata(&place.path).ok()?, rustix::fs::statvfs(&place.path).ok()?);
@@ -40,11 +40,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_on_one_file_system_are_looked_at_as_one() {
+    fn places_on_one_file_system_are_observed_as_one() {
         let dir = std::env::temp_dir();
         let place = |holds| Place { holds, path: dir.clone(), may_be_read_only: false };
         let gone = Place { path: dir.join("nothing is here"), ..place("gone") };
-        let found = look(&[place("data"), gone, place("backups")]);
+        let found = measure(&[place("data"), gone, place("backups")]);
         assert_eq!(found.iter().map(|disk| disk.holds.as_str()).collect::<Vec<_>>(), ["data, backups"]);
         assert!(found[0].room.free <= found[0].room.size && found[0].room.size > 0);
     }

@@ -13,7 +13,7 @@ use cetcd_core::{
     internet::PublicRoute,
     observed::{ObservedPublic, Process},
 };
-use cetcd_endpoint::files::{self as shared, Hold, Limits, Public, Route, RouteStatus, Status};
+use cetcd_endpoint::files::{self as shared, Limits, Pause, Public, Route, RouteStatus, Status};
 use rustix::process::Signal;
 use tokio::{
     sync::{Mutex, Notify},
@@ -38,10 +38,10 @@ const APPLIED_WITHIN: Duration = Duration::from_secs(10);
 const PUBLIC_WITHIN: Duration = Duration::from_secs(1);
 
 /// How often its status is read while it is waited for.
-const LOOK_EVERY: Duration = Duration::from_millis(20);
+const POLL_EVERY: Duration = Duration::from_millis(20);
 
-/// How often while a hold is waited for: clients wait too.
-const REST_LOOK_EVERY: Duration = Duration::from_millis(3);
+/// How often while a pause is waited for: clients wait too.
+const QUIESCE_POLL_EVERY: Duration = Duration::from_millis(3);
 
 /// The longest pause before it is started again after it ended soon after its start.
 const LONGEST_PAUSE: Duration = Duration::from_secs(5);
@@ -90,13 +90,13 @@ impl Endpoint {
         let notify = Arc::clone(&ended);
         // Its first argument says more than its binary's name, which the next release may change.
         let program = command.arguments.first().cloned().unwrap_or_default();
-        let tell = move || notify.notify_one();
+        let report = move || notify.notify_one();
         Arc::new(Self {
             command,
             session_wrapper,
             grace,
             limits,
-            process: Supervised::new("endpoint".to_owned(), program, dir, log, Arc::clone(&clock), tell),
+            process: Supervised::new("endpoint".to_owned(), program, dir, log, Arc::clone(&clock), report),
             heartbeat: Heartbeat::default(),
             clock,
             changes: Arc::clone(changes),
@@ -107,7 +107,7 @@ impl Endpoint {
 
     /// Finds the process again after this program's start, and from then on keeps it running.
     pub fn supervise(self: &Arc<Self>, marked: &[cetcd_host::Marked]) {
-        // One that is missed holds the lock of the folder: the next ends at once, and the pause brings a look.
+        // One that is missed holds the lock of the folder: the next ends at once, and the pause brings an observation.
         self.process.find(marked);
         // Looks once at the beginning: it may have ended while no process watched it.
         self.ended.notify_one();
@@ -116,9 +116,9 @@ impl Endpoint {
         tokio::spawn(keep_asking(Arc::downgrade(self)));
     }
 
-    /// Asks the process whether it lives, through one of its routes, another in each `turn`. One that does not answer is
+    /// Asks the process whether it lives, through one of its routes, another in each `round`. One that does not answer is
     /// ended, and started again like any that ended. Answers how long to wait for the next question.
-    async fn ask(&self, turn: usize) -> Duration {
+    async fn ask(&self, round: usize) -> Duration {
         let Some(pid) = self.process.pid() else { return Rhythm::NORMAL.every };
         let status = self.status(pid).await;
         let rhythm = match &status {
@@ -130,7 +130,7 @@ impl Endpoint {
         let begun = Instant::now();
         let answered = if let Some(status) = status {
             let serving: Vec<_> = status.routes.iter().filter(|(_, route)| route.serving).collect();
-            let Some((instance, route)) = serving.get(turn % serving.len().max(1)) else { return rhythm.every };
+            let Some((instance, route)) = serving.get(round % serving.len().max(1)) else { return rhythm.every };
             match heartbeat::answers(route.listen, rhythm.within).await {
                 Ok(answered) => answered || self.accepted(pid, instance).await > route.accepted,
                 Err(_) => return rhythm.every,
@@ -194,7 +194,7 @@ impl Endpoint {
                     return;
                 }
                 last = status;
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_EVERY).await;
             }
         };
         if tokio::time::timeout(APPLIED_WITHIN, applied).await.is_ok() {
@@ -224,12 +224,12 @@ impl Endpoint {
             .as_ref()
             != public
         {
-            tokio::time::sleep(LOOK_EVERY).await;
+            tokio::time::sleep(POLL_EVERY).await;
         }
     }
 
     /// Holds back what the clients of an instance send, until all is at rest.
-    pub async fn hold(
+    pub async fn pause(
         &self,
         instance: &InstanceId,
         longest: Duration,
@@ -240,24 +240,24 @@ impl Endpoint {
         {
             let _changing = self.changing.lock().await;
             let Some(route) = self.route(instance).await? else { return Ok(()) };
-            self.write(instance, &Route { hold: Some(Hold { number, milliseconds, leaving }), ..route }).await?;
+            self.write(instance, &Route { pause: Some(Pause { number, milliseconds, leaving }), ..route }).await?;
         }
-        let rested = async {
-            while self.statuses().await.remove(instance.as_str()).and_then(|status| status.rested) != Some(number) {
-                tokio::time::sleep(REST_LOOK_EVERY).await;
+        let quiesced = async {
+            while self.statuses().await.remove(instance.as_str()).and_then(|status| status.quiesced) != Some(number) {
+                tokio::time::sleep(QUIESCE_POLL_EVERY).await;
             }
         };
-        tokio::time::timeout(longest.min(Hold::LONGEST), rested).await.map_err(|_| Error::Timeout {
+        tokio::time::timeout(longest.min(Pause::LONGEST), quiesced).await.map_err(|_| Error::Timeout {
             what: format!("the endpoint of {instance} did not come to rest"),
             seconds: longest.as_secs(),
         })
     }
 
-    /// Ends a hold.
+    /// Ends a pause.
     pub async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
         let _changing = self.changing.lock().await;
         match self.route(instance).await? {
-            Some(route) if route.hold.is_some() => self.write(instance, &Route { hold: None, ..route }).await,
+            Some(route) if route.pause.is_some() => self.write(instance, &Route { pause: None, ..route }).await,
             _ => Ok(()),
         }
     }
@@ -272,7 +272,7 @@ impl Endpoint {
         let begun = async {
             while self.statuses().await.remove(instance.as_str()).and_then(|said| said.revocations) != Some(revocations)
             {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_EVERY).await;
             }
         };
         tokio::time::timeout(APPLIED_WITHIN, begun).await.map_err(|_| Error::Timeout {
@@ -295,7 +295,7 @@ impl Endpoint {
         }
         let closed = async {
             while self.process.pid().is_some() && self.statuses().await.contains_key(instance.as_str()) {
-                tokio::time::sleep(LOOK_EVERY).await;
+                tokio::time::sleep(POLL_EVERY).await;
             }
         };
         tokio::time::timeout(APPLIED_WITHIN, closed).await.map_err(|_| Error::Timeout {
@@ -304,7 +304,7 @@ impl Endpoint {
         })
     }
 
-    /// One look at the route of an instance; `None` where there is none.
+    /// One observation of the route of an instance; `None` where there is none.
     pub async fn view(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
         let Some(route) = self.route(instance).await? else { return Ok(None) };
         let status = self.statuses().await.remove(instance.as_str());
@@ -315,7 +315,7 @@ impl Endpoint {
             ObservedPublic {
                 route: PublicRoute { listen: asked.listen, allowed: asked.allowed.clone() },
                 serving: said.is_some_and(|said| said.serving),
-                error: said.map_or_else(|| silent(status.as_ref()), |said| said.error.clone()),
+                error: said.map_or_else(|| unresponsive(status.as_ref()), |said| said.error.clone()),
             }
         });
         let denied = said.map_or(0, |said| said.denied);
@@ -416,7 +416,7 @@ impl Endpoint {
             for instance in self.routes().await? {
                 self.changes.bump(&instance);
             }
-            tokio::time::sleep(pause(quick_exits)).await;
+            tokio::time::sleep(back_off(quick_exits)).await;
         }
         let _changing = self.changing.lock().await;
         if self.process.pid().is_some() || self.routes().await?.is_empty() {
@@ -435,19 +435,19 @@ fn same(status: &RouteStatus, route: &Route) -> bool {
         backends
     };
     let said = status.public.as_ref().map(|said| &said.public);
-    let nobody_else = said.is_none() || said == route.public.as_ref();
-    status.listen == route.listen && sorted(&status.backends) == sorted(&route.backends) && nobody_else
+    let no_other = said.is_none() || said == route.public.as_ref();
+    status.listen == route.listen && sorted(&status.backends) == sorted(&route.backends) && no_other
 }
 
 /// Why nothing is known of a public address, where the endpoint process is there.
-fn silent(status: Option<&RouteStatus>) -> Option<String> {
+fn unresponsive(status: Option<&RouteStatus>) -> Option<String> {
     status?;
     let text = "the endpoint process has said nothing of the public address yet; one that was started by a release \
                 without public addresses has to be ended once, and is then started again";
     Some(text.to_owned())
 }
 
-fn pause(quick_exits: u32) -> Duration {
+fn back_off(quick_exits: u32) -> Duration {
     match quick_exits {
         // A first quick end may be a kill: connections wait for it.
         0 | 1 => Duration::ZERO,
@@ -460,9 +460,9 @@ async fn keep_asking(endpoint: Weak<Endpoint>) {
         // The process may have been started with others.
         endpoint.put_limits().await;
     }
-    for turn in 0.. {
+    for round in 0.. {
         let Some(asked) = endpoint.upgrade() else { return };
-        let pause = asked.ask(turn).await;
+        let pause = asked.ask(round).await;
         drop(asked);
         tokio::time::sleep(pause).await;
     }
@@ -496,9 +496,9 @@ mod tests {
 
     #[test]
     fn the_first_quick_end_costs_no_pause_and_no_number_of_them_a_long_one() {
-        assert_eq!(pause(0), Duration::ZERO);
-        assert_eq!(pause(1), Duration::ZERO);
-        assert!(pause(2) < Duration::from_millis(500));
-        assert_eq!(pause(u32::MAX), LONGEST_PAUSE);
+        assert_eq!(back_off(0), Duration::ZERO);
+        assert_eq!(back_off(1), Duration::ZERO);
+        assert!(back_off(2) < Duration::from_millis(500));
+        assert_eq!(back_off(u32::MAX), LONGEST_PAUSE);
     }
 }

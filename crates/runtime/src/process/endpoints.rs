@@ -65,7 +65,7 @@ impl Endpoints for ProcessEndpoints {
     }
 
     async fn pause(&self, instance: &InstanceId, longest: Duration, leaving: Option<SocketAddr>) -> Result<(), Error> {
-        self.endpoint.hold(instance, longest, leaving).await
+        self.endpoint.pause(instance, longest, leaving).await
     }
 
     async fn resume(&self, instance: &InstanceId) -> Result<(), Error> {

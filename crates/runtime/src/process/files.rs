@@ -89,7 +89,7 @@ pub fn presence(path: &Path) -> Presence {
     }
 }
 
-/// Whether nothing at all has this path; an error where that cannot be told.
+/// Whether nothing at all has this path; an error where that is unknown.
 pub fn is_free(path: &Path) -> io::Result<bool> {
     match fs::symlink_metadata(path) {
         Ok(_) => Ok(false),

@@ -12,7 +12,7 @@ use super::{
 use crate::Error;
 
 /// How long after a start that was cut short its process is looked for again.
-pub(super) const SECOND_LOOK: Duration = Duration::from_millis(100);
+pub(super) const RECHECK_AFTER: Duration = Duration::from_millis(100);
 
 impl ProcessMembers {
     /// Every member of which a folder or a process is left.
@@ -24,7 +24,7 @@ impl ProcessMembers {
             let mut found = BTreeSet::new();
             for instance in files::names(&at)?.iter().filter_map(|name| InstanceId::parse(name)) {
                 let of = at.join(instance.as_str());
-                // One folder that cannot be read keeps no other instance from being served: each look tells of it.
+                // One folder that cannot be read keeps no other instance from being served: each observation reports it.
                 match folders(&of) {
                     Ok(ordinals) => found.extend(ordinals.into_iter().map(|ordinal| (instance.clone(), ordinal))),
                     Err(error) => warn!("cannot find all members of {instance} in {}: {error}", of.display()),
@@ -50,7 +50,7 @@ impl ProcessMembers {
         let members = found.into_iter().map(|(instance, ordinal)| self.member(&instance, ordinal));
         let unsure: Vec<_> = members.filter(|member| !member.find(marked)).collect();
         if !unsure.is_empty() {
-            tokio::time::sleep(SECOND_LOOK).await;
+            tokio::time::sleep(RECHECK_AFTER).await;
             let marked = blocking(super::spawn::marked).await.map_err(Error::io("list the processes"))?;
             for member in unsure {
                 member.find(&marked);

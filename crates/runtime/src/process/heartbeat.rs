@@ -69,8 +69,8 @@ impl Heartbeat {
     /// Why clients cannot rely on `pid`, in words, once it has left more than one question open.
     pub fn trouble(&self, pid: i32) -> Option<String> {
         let heard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let silent = heard.since.filter(|_| heard.pid == pid && heard.misses > 1)?;
-        let seconds = silent.elapsed().as_secs().max(1);
+        let unresponsive = heard.since.filter(|_| heard.pid == pid && heard.misses > 1)?;
+        let seconds = unresponsive.elapsed().as_secs().max(1);
         Some(format!("the endpoint process (pid {pid}) accepts no connections: no answer for {seconds} s"))
     }
 }
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[tokio::test]
-    async fn a_socket_that_nobody_accepts_from_does_not_answer() {
+    async fn a_socket_that_no_one_accepts_from_does_not_answer() {
         let socket = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
         let address = socket.local_addr().unwrap();
         assert!(!answers(address, Duration::from_millis(50)).await.unwrap());
@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[test]
-    fn silence_is_told_after_more_than_one_miss_and_forgotten_with_an_answer_or_another_process() {
+    fn silence_is_reported_after_more_than_one_miss_and_forgotten_with_an_answer_or_another_process() {
         let heartbeat = Heartbeat::default();
         assert_eq!((heartbeat.note(7, false), heartbeat.trouble(7)), (1, None));
         assert_eq!(heartbeat.note(7, false), 2);

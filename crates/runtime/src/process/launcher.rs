@@ -1,4 +1,4 @@
-//! What the process runtime has to be told of etcd.
+//! What the process runtime has to know of etcd.
 
 use std::{
     io,

@@ -22,12 +22,12 @@ const TAIL: u64 = 64 * 1024;
 const PAGE: u64 = 1024 * 1024;
 
 /// How often logs are looked at.
-const LOOK_EVERY: Duration = Duration::from_secs(15);
+const POLL_EVERY: Duration = Duration::from_secs(15);
 
 /// Keeps the logs that `logs` answers from growing beyond `limit` bytes each, until it answers `None`.
 pub async fn keep_small(limit: u64, logs: impl Fn() -> Option<Vec<PathBuf>>) {
     loop {
-        tokio::time::sleep(LOOK_EVERY).await;
+        tokio::time::sleep(POLL_EVERY).await;
         let Some(logs) = logs() else { return };
         let rotate = move || {
             for log in logs {
@@ -37,12 +37,12 @@ pub async fn keep_small(limit: u64, logs: impl Fn() -> Option<Vec<PathBuf>>) {
             }
             Ok(())
         };
-        // Each log's failure was told.
+        // Each log's failure was reported.
         let _ = blocking(rotate).await;
     }
 }
 
-/// Moves a log that is larger than `limit` bytes aside: `etcd.log` to `.1`, `.1` to `.2` and so on. The
+/// Rotates a log that is larger than `limit` bytes: `etcd.log` to `.1`, `.1` to `.2` and so on. The
 /// process goes on writing to the same file, which is copied and cut off; what it writes in between is lost.
 pub fn rotate(log: &Path, limit: u64) -> io::Result<()> {
     let length = match fs::metadata(log) {

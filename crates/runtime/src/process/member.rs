@@ -19,12 +19,12 @@ use cetcd_core::{
     presence::{Doubt, Presence},
 };
 use cetcd_endpoint::files::write_atomically;
-use jiff::Timestamp;
 use tokio::time::Instant;
 use tracing::warn;
 
 use super::{
     CommandLine, Launcher,
+    certificates::ParsedCertificates,
     cgroup::{Cgroups, Limits},
     changes::Changes,
     files, logs, quarantine, replace,
@@ -32,9 +32,9 @@ use super::{
 };
 use crate::{Error, Fingerprint, MemberView};
 
-/// How often it is looked whether a member that ends still listens.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
-/// So many looks in a row must have seen no port: a request may still be under way where one look missed it.
+/// How often it is checked whether a member that ends still listens.
+const POLL_EVERY: Duration = Duration::from_millis(5);
+/// So many observations in a row must have seen no port: a request may still be under way where one observation missed it.
 const CLOSED_AFTER: u32 = 2;
 /// How long a measurement of the disk is good for.
 const MEASURED_EVERY: Duration = Duration::from_secs(10);
@@ -47,6 +47,7 @@ pub struct Member {
     /// Held by whatever changes the member; true once it was removed.
     pub gone: tokio::sync::Mutex<bool>,
     limits: Mutex<Limits>,
+    certificates: Arc<Mutex<ParsedCertificates>>,
     measured: tokio::sync::Mutex<Option<(Instant, u64)>>,
     /// By which of the launcher's revisions this service started it; 0 where an earlier run of the service did.
     launched: AtomicU32,
@@ -84,12 +85,13 @@ impl Member {
             ordinal,
             gone: tokio::sync::Mutex::new(false),
             limits: Mutex::new(limits.unwrap_or_default()),
+            certificates: Arc::default(),
             measured: tokio::sync::Mutex::new(None),
             launched: AtomicU32::new(0),
         })
     }
 
-    /// Finds its process after this program's start; false where it is worth a second look.
+    /// Finds its process after this program's start; false where it is worth a second observation.
     pub fn find(&self, marked: &[cetcd_host::Marked]) -> bool {
         self.process.find(marked)
     }
@@ -217,8 +219,8 @@ impl Member {
         blocking(move || replace::prepare(&dir)).await.map_err(failed)
     }
 
-    /// Puts what was made there in the place of its data, which goes to `aside`. The caller holds `gone`.
-    pub async fn replace_data(&self, aside: PathBuf, token: &str) -> Result<(), Error> {
+    /// Puts what was made there in the place of its data, which goes to `quarantined`. The caller holds `gone`.
+    pub async fn replace_data(&self, quarantined: PathBuf, token: &str) -> Result<(), Error> {
         if self.process.pid().is_some() {
             return Err(Error::StillRunning { member: self.name.clone() });
         }
@@ -227,7 +229,7 @@ impl Member {
         self.process.forget();
         let (dir, ordinal, token) = (self.dir().to_owned(), self.ordinal, token.to_owned());
         let failed = Error::io(format!("replace the data of {} in {}", self.name, dir.display()));
-        blocking(move || replace::swap(&dir, &aside, ordinal, &token)).await.map_err(failed)
+        blocking(move || replace::swap(&dir, &quarantined, ordinal, &token)).await.map_err(failed)
     }
 
     /// Ends its process. The caller holds `gone`.
@@ -241,10 +243,10 @@ impl Member {
             return self.process.stop(grace).await;
         }
         let closed = async {
-            let mut looks = 0;
-            while looks < CLOSED_AFTER {
-                tokio::time::sleep(LOOK_EVERY).await;
-                looks = if matches!(listens().await, Ok(false)) { looks + 1 } else { 0 };
+            let mut observations = 0;
+            while observations < CLOSED_AFTER {
+                tokio::time::sleep(POLL_EVERY).await;
+                observations = if matches!(listens().await, Ok(false)) { observations + 1 } else { 0 };
             }
         };
         self.process.stop_once(grace, closed).await
@@ -263,10 +265,10 @@ impl Member {
             cgroups.remove(&limits)?;
             // Renamed first: what a crash leaves half removed is never taken for a member.
             let Some(parent) = dir.parent() else { return Ok(()) };
-            let aside = parent.join(format!("{REMOVING}{ordinal}"));
-            files::remove_tree(&aside)?;
-            files::absent_is_fine(std::fs::rename(&dir, &aside))?;
-            files::remove_tree(&aside)?;
+            let quarantined = parent.join(format!("{REMOVING}{ordinal}"));
+            files::remove_tree(&quarantined)?;
+            files::absent_is_fine(std::fs::rename(&dir, &quarantined))?;
+            files::remove_tree(&quarantined)?;
             files::remove_empty_dir(parent)
         })
         .await
@@ -283,25 +285,27 @@ impl Member {
         blocking(move || quarantine::put(&data, &folder, &name)).await.map_err(failed)
     }
 
-    /// One look at it. `revision` is what it would be started with now.
+    /// One observation of it. `revision` is what it would be started with now.
     pub async fn view(&self, revision: u32) -> MemberView {
         let disk_bytes = self.disk_bytes().await;
         let dir = self.dir().to_owned();
         let at = paths(&dir).data;
-        let looked = blocking(move || Ok(look(&dir))).await;
-        let OnDisk { data, restored, started_with, launched, doubt, shows, trusted } =
-            looked.unwrap_or_else(|error| OnDisk {
+        let certificates = Arc::clone(&self.certificates);
+        let observed =
+            blocking(move || Ok(observe(&dir, &mut certificates.lock().unwrap_or_else(PoisonError::into_inner)))).await;
+        let OnDisk { data, restored, started_with, launched, doubt, presents, trusted } =
+            observed.unwrap_or_else(|error| OnDisk {
                 data: unknown(&at, &error),
                 restored: None,
                 started_with: None,
                 launched: u32::MAX,
                 doubt: None,
-                shows: None,
+                presents: None,
                 trusted: None,
             });
         let noted = self.launched.load(Ordering::Relaxed);
         let launched = if noted == 0 { launched } else { noted };
-        let (print, validity) = shows.unzip();
+        let (print, validity) = presents.unzip();
         let process = self.process.observed();
         let last_words = if matches!(process, Process::Exited { .. }) {
             let log = self.log().to_owned();
@@ -318,7 +322,7 @@ impl Member {
             outdated: launched < revision,
             started_with,
             doubt,
-            shows: print,
+            presents: print,
             shown: validity.flatten(),
             trusted,
             disk_bytes,
@@ -362,18 +366,18 @@ pub fn paths(dir: &Path) -> MemberPaths {
     }
 }
 
-/// What one look found in a member's folder.
+/// What one observation found in a member's folder.
 struct OnDisk {
     data: Presence,
     restored: Option<String>,
     started_with: Option<String>,
     launched: u32,
     doubt: Option<Doubt>,
-    shows: Option<(Fingerprint, Option<Validity>)>,
+    presents: Option<(Fingerprint, Option<Validity>)>,
     trusted: Option<Validity>,
 }
 
-fn look(dir: &Path) -> OnDisk {
+fn observe(dir: &Path, certificates: &mut ParsedCertificates) -> OnDisk {
     let (paths, started_with) = (paths(dir), started_with_path(dir));
     // Whose data cannot be read whole is as unknown as whose folder cannot.
     let (restored, unread) = text(replace::made_by(&paths.data), &paths.data);
@@ -383,7 +387,15 @@ fn look(dir: &Path) -> OnDisk {
     };
     let (line, doubt) = text(files::read_if_there(&started_with), &started_with);
     let launched = launched(&revision_path(dir));
-    OnDisk { data, restored, started_with: line, launched, doubt, shows: shows(&paths).ok(), trusted: trusts(&paths) }
+    OnDisk {
+        data,
+        restored,
+        started_with: line,
+        launched,
+        doubt,
+        presents: certificates.presented(&paths).ok(),
+        trusted: certificates.trusted(&paths),
+    }
 }
 
 /// What was read, or why it is not known.
@@ -396,41 +408,6 @@ fn text(read: io::Result<Option<String>>, path: &Path) -> (Option<String>, Optio
 
 fn unknown(path: &Path, error: &io::Error) -> Presence {
     Presence::Unknown(Doubt::unreadable(path, error))
-}
-
-/// What its files present and refuse, and when all that they present is valid.
-fn shows(paths: &MemberPaths) -> io::Result<(Fingerprint, Option<Validity>)> {
-    let read = |cert: &Path, key: &Path| {
-        io::Result::Ok(KeyPair { cert: std::fs::read_to_string(cert)?, key: std::fs::read_to_string(key)? })
-    };
-    let server = read(&paths.server_cert, &paths.server_key)?;
-    let peer = read(&paths.peer_cert, &paths.peer_key)?;
-    let shown = [&server, &peer].into_iter().flat_map(|pair| validities(&pair.cert)).reduce(Validity::both);
-    // Members that an earlier release started have none.
-    let revoked = files::absent_is_fine(std::fs::read(&paths.revoked))?;
-    Ok((Fingerprint::of(&MemberCertificates { server, peer, revoked, ..MemberCertificates::default() }), shown))
-}
-
-/// When any of the CAs of clients holds, and any of those of peers. It reads them at its start, and only then: the files are
-/// written for a start.
-fn trusts(paths: &MemberPaths) -> Option<Validity> {
-    let any = |one: Validity, other: Validity| {
-        let (from, until) = (one.from.min(other.from), one.until.max(other.until));
-        Validity { from, until }
-    };
-    let read = |path: &Path| validities(&std::fs::read_to_string(path).ok()?).reduce(any);
-    // Members that an earlier release started have one file for both.
-    read(&paths.ca).into_iter().chain(read(&paths.peer_ca)).reduce(Validity::both)
-}
-
-/// When each of the certificates in PEM holds.
-fn validities(pem: &str) -> impl Iterator<Item = Validity> {
-    let blocks = x509_parser::pem::Pem::iter_from_buffer(pem.as_bytes());
-    blocks.map_while(Result::ok).filter_map(|pem| {
-        let validity = pem.parse_x509().ok()?.validity().clone();
-        let at = |time: x509_parser::time::ASN1Time| Timestamp::from_second(time.timestamp()).ok();
-        Some(Validity { from: at(validity.not_before)?, until: at(validity.not_after)? })
-    })
 }
 
 /// What a data directory holds once etcd has made its data there.

@@ -22,7 +22,7 @@ use super::{
     addresses::Addresses,
     cgroup::Cgroups,
     changes::Changes,
-    disks::{Place, look},
+    disks::{Place, measure},
     files, logs,
     member::{self, Member, Tools, blocking},
     members_dir, quarantine, spawn,
@@ -251,7 +251,7 @@ impl Members for ProcessMembers {
 
     async fn disks(&self) -> Result<Vec<Disk>, Error> {
         let data = Place { holds: "data", path: self.options.root.clone(), may_be_read_only: false };
-        blocking(move || Ok(look(&[data]))).await.map_err(Error::io("look at the disks"))
+        blocking(move || Ok(measure(&[data]))).await.map_err(Error::io("look at the disks"))
     }
 
     fn changes(&self) -> broadcast::Receiver<InstanceId> {

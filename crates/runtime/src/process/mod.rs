@@ -15,6 +15,7 @@
 //! nothing.
 
 mod addresses;
+mod certificates;
 mod cgroup;
 mod changes;
 mod disks;
@@ -51,7 +52,7 @@ use cetcd_core::{Clock, clock::SystemClock, instance::Resources, network::Networ
 use self::member::blocking;
 pub use self::{
     addresses::{AddressMode, PublicRange},
-    disks::{Place, look},
+    disks::{Place, measure},
     endpoint::endpoint_dir,
     endpoints::ProcessEndpoints,
     folder::Files,
@@ -84,7 +85,7 @@ pub struct Options {
     pub default_resources: Option<Resources>,
     /// Tells when a process started and ended.
     pub clock: Arc<dyn Clock>,
-    /// A log larger than this, in bytes, is moved aside; three old ones are kept.
+    /// A log larger than this, in bytes, is rotated; three old ones are kept.
     pub log_bytes: u64,
     /// Where control groups are mounted.
     pub cgroup_root: PathBuf,

@@ -31,9 +31,9 @@ pub fn prepare(dir: &Path) -> io::Result<PathBuf> {
     Ok(making)
 }
 
-/// Puts what was made in `dir` in the place of the data there, which goes to a folder within `aside`. Whichever of
+/// Puts what was made in `dir` in the place of the data there, which goes to a folder within `quarantined`. Whichever of
 /// the steps was the last before a crash: done again, it ends in the same place, and nothing that was data is lost.
-pub fn swap(dir: &Path, aside: &Path, ordinal: u32, token: &str) -> io::Result<()> {
+pub fn swap(dir: &Path, quarantined: &Path, ordinal: u32, token: &str) -> io::Result<()> {
     let (making, data) = (dir.join(MAKING), dir.join("data"));
     if made_by(&data)?.as_deref() == Some(token) {
         return files::remove_tree(&making);
@@ -48,7 +48,7 @@ pub fn swap(dir: &Path, aside: &Path, ordinal: u32, token: &str) -> io::Result<(
         files::remove_tree(&data)?;
     }
     if !files::is_free(&data)? {
-        let kept = aside.join(token);
+        let kept = quarantined.join(token);
         files::make_dir(&kept)?;
         fs::rename(&data, free(&kept, ordinal)?)?;
         File::open(&kept)?.sync_all()?;
@@ -67,7 +67,7 @@ fn restore_of(token: &str) -> &str {
     token.split('.').next().unwrap_or_default()
 }
 
-/// A name that nothing has: what was set aside before is never written over.
+/// A name that nothing has: what was quarantined before is never written over.
 fn free(kept: &Path, ordinal: u32) -> io::Result<PathBuf> {
     let name = |n: u32| kept.join(if n == 0 { ordinal.to_string() } else { format!("{ordinal}-{n}") });
     for path in (0..u32::MAX).map(name) {
@@ -96,53 +96,56 @@ mod tests {
     #[test]
     fn the_new_takes_the_place_of_the_old_which_is_kept() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, aside) = (root.path().join("0"), root.path().join("replaced"));
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
         put(&dir.join("data"), "old");
         put(&prepare(&dir).unwrap(), "new");
-        swap(&dir, &aside, 0, "r1").unwrap();
-        assert_eq!((holds(&dir.join("data")), holds(&aside.join("r1/0"))), ("new".to_owned(), "old".to_owned()));
+        swap(&dir, &quarantined, 0, "r1").unwrap();
+        assert_eq!((holds(&dir.join("data")), holds(&quarantined.join("r1/0"))), ("new".to_owned(), "old".to_owned()));
         assert_eq!(made_by(&dir.join("data")).unwrap().as_deref(), Some("r1"));
         // Done again it changes nothing.
-        swap(&dir, &aside, 0, "r1").unwrap();
+        swap(&dir, &quarantined, 0, "r1").unwrap();
         assert_eq!(holds(&dir.join("data")), "new");
     }
 
     #[test]
     fn a_crash_between_the_two_renames_loses_nothing() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, aside) = (root.path().join("0"), root.path().join("replaced"));
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
         put(&dir.join("data"), "old");
         put(&prepare(&dir).unwrap(), "new");
-        fs::create_dir_all(aside.join("r1")).unwrap();
-        fs::rename(dir.join("data"), aside.join("r1/0")).unwrap();
+        fs::create_dir_all(quarantined.join("r1")).unwrap();
+        fs::rename(dir.join("data"), quarantined.join("r1/0")).unwrap();
         // What was made may be gone with the crash: it is made again.
         put(&prepare(&dir).unwrap(), "new again");
-        swap(&dir, &aside, 0, "r1").unwrap();
-        assert_eq!((holds(&dir.join("data")), holds(&aside.join("r1/0"))), ("new again".to_owned(), "old".to_owned()));
+        swap(&dir, &quarantined, 0, "r1").unwrap();
+        assert_eq!(
+            (holds(&dir.join("data")), holds(&quarantined.join("r1/0"))),
+            ("new again".to_owned(), "old".to_owned())
+        );
     }
 
     #[test]
-    fn data_of_an_earlier_restore_is_set_aside_like_any_other() {
+    fn data_of_an_earlier_restore_is_quarantined_like_any_other() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, aside) = (root.path().join("0"), root.path().join("replaced"));
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
         for restore in ["r1", "r2"] {
             put(&prepare(&dir).unwrap(), restore);
-            swap(&dir, &aside, 0, restore).unwrap();
+            swap(&dir, &quarantined, 0, restore).unwrap();
         }
-        assert_eq!((holds(&dir.join("data")), holds(&aside.join("r2/0"))), ("r2".to_owned(), "r1".to_owned()));
+        assert_eq!((holds(&dir.join("data")), holds(&quarantined.join("r2/0"))), ("r2".to_owned(), "r1".to_owned()));
     }
 
     #[test]
     fn what_a_restore_made_again_takes_the_place_of_is_not_kept() {
         let root = tempfile::tempdir().unwrap();
-        let (dir, aside) = (root.path().join("0"), root.path().join("replaced"));
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
         put(&dir.join("data"), "old");
         for token in ["r1", "r1.1", "r1.2"] {
             put(&prepare(&dir).unwrap(), token);
-            swap(&dir, &aside, 0, token).unwrap();
+            swap(&dir, &quarantined, 0, token).unwrap();
         }
-        assert_eq!((holds(&dir.join("data")), holds(&aside.join("r1/0"))), ("r1.2".to_owned(), "old".to_owned()));
-        assert_eq!(fs::read_dir(&aside).unwrap().count(), 1);
+        assert_eq!((holds(&dir.join("data")), holds(&quarantined.join("r1/0"))), ("r1.2".to_owned(), "old".to_owned()));
+        assert_eq!(fs::read_dir(&quarantined).unwrap().count(), 1);
     }
 
     #[test]

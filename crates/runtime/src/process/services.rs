@@ -50,7 +50,7 @@ pub struct ServiceOptions {
     pub grace: Duration,
     /// Tells when a process started and ended.
     pub clock: Arc<dyn Clock>,
-    /// A log larger than this, in bytes, is moved aside; three old ones are kept.
+    /// A log larger than this, in bytes, is rotated; three old ones are kept.
     pub log_bytes: u64,
 }
 
@@ -100,7 +100,7 @@ impl Services {
         let found: Vec<_> = names.iter().map(|name| services.service(name)).collect();
         let unsure: Vec<_> = found.into_iter().filter(|service| !service.find(&marked)).collect();
         if !unsure.is_empty() {
-            tokio::time::sleep(super::find::SECOND_LOOK).await;
+            tokio::time::sleep(super::find::RECHECK_AFTER).await;
             let marked = blocking(super::spawn::marked).await.map_err(Error::io("list the processes"))?;
             for service in unsure {
                 service.find(&marked);
@@ -265,7 +265,7 @@ async fn rotate_logs(services: Weak<Services>) {
             }
             Ok(())
         };
-        // Each log's failure was told.
+        // Each log's failure was reported.
         let _ = blocking(rotate).await;
     }
 }
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn the_end_of_a_service_is_told_and_it_is_started_again() {
+    async fn the_end_of_a_service_is_reported_and_it_is_started_again() {
         let root = tempfile::tempdir().unwrap();
         let services = Services::open(ServiceOptions::new(root.path())).await.unwrap();
         services.ensure("prom-a", &sleeping()).await.unwrap();

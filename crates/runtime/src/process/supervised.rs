@@ -25,7 +25,7 @@ const AFTER_KILL: Duration = Duration::from_secs(10);
 
 /// How long the system may take to name the program of a child process, and how often it is asked.
 const KNOWN_WITHIN: Duration = Duration::from_secs(5);
-const LOOK_EVERY: Duration = Duration::from_millis(2);
+const POLL_EVERY: Duration = Duration::from_millis(2);
 
 /// A process with its folder. Calls that change it are made one at a time, which the owner sees to.
 pub struct Supervised {
@@ -45,16 +45,16 @@ enum Begun {
     Ended(String),
 }
 
-/// Takes hold of a child; `who_has` answers who has a pid. A child that lives may look as if it had ended: one whose
+/// Takes hold of a child; `owner_of` answers who has a pid. A child that lives may look as if it had ended: one whose
 /// first thread is gone while another becomes a program does, and so does everyone while we can open no file.
-async fn take_hold(child: &mut Child, who_has: impl Fn(i32) -> Option<Identity>) -> std::io::Result<Begun> {
+async fn take_hold(child: &mut Child, owner_of: impl Fn(i32) -> Option<Identity>) -> std::io::Result<Begun> {
     let begun = tokio::time::Instant::now();
     loop {
-        let identity = child.id().and_then(|pid| i32::try_from(pid).ok()).and_then(&who_has);
+        let identity = child.id().and_then(|pid| i32::try_from(pid).ok()).and_then(&owner_of);
         if let Some((handle, ended)) = identity.as_ref().and_then(Handle::take) {
             return Ok(Begun::Held(handle, ended));
         }
-        if let Ok(ended) = tokio::time::timeout(LOOK_EVERY, child.wait()).await {
+        if let Ok(ended) = tokio::time::timeout(POLL_EVERY, child.wait()).await {
             return Ok(Begun::Ended(how(ended)));
         }
         if begun.elapsed() > KNOWN_WITHIN {
@@ -89,7 +89,7 @@ impl Supervised {
 
     /// Finds the process again after this program's start: by its record, else by its marker among `marked`.
     /// False where a start was under way and nothing is found: while a process becomes the program that it
-    /// was started for, its marker is not to be seen for a moment, so it is worth a second look.
+    /// was started for, its marker is not to be seen for a moment, so it is worth a second observation.
     pub fn find(self: &Arc<Self>, marked: &[cetcd_host::Marked]) -> bool {
         let record = Record::read(&self.record_path());
         // An earlier release may have recorded a stranger that it adopted by its marker.
@@ -341,13 +341,13 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn a_child_that_has_ended_is_told_with_its_status() {
+    async fn a_child_that_has_ended_is_reported_with_its_status() {
         let ended = take_hold(&mut child("/bin/false", &[]), |_| None).await.unwrap();
         assert!(matches!(ended, Begun::Ended(how) if how == "exit status: 1"));
     }
 
     #[tokio::test]
-    async fn a_child_that_is_never_known_is_ended_and_told() {
+    async fn a_child_that_is_never_known_is_ended_and_reported() {
         let mut child = child("/bin/sleep", &["600"]);
         tokio::time::pause();
         let Err(error) = take_hold(&mut child, |_| None).await else { unreachable!("nobody said who it is") };

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use cetcd_controller::backups::{BackupError, Backups, Cause, Source};
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Contents, Drill, Snapshot},
+    backup::{Contents, RestoreTestReport, Snapshot},
 };
 
 use super::{SimEtcd, refused, time_of};
@@ -122,11 +122,15 @@ impl Backups for SimBackups {
         self.effect("look for what was fetched for", &snapshot.instance, apply, |_| {}).await
     }
 
-    async fn drill(&self, snapshot: &Snapshot, _: &dyn cetcd_runtime::Software) -> Result<Drill, BackupError> {
+    async fn test_restore(
+        &self,
+        snapshot: &Snapshot,
+        _: &dyn cetcd_runtime::Software,
+    ) -> Result<RestoreTestReport, BackupError> {
         let apply = |state: &mut State| {
             let whole = state.host.stored.get(&key(snapshot)).is_some_and(|stored| stored.contents.is_some());
             let message = if whole { String::new() } else { "it is not there".to_owned() };
-            Ok(Drill { at: time_of(state.now), passed: whole, message, millis: 1 })
+            Ok(RestoreTestReport { at: time_of(state.now), passed: whole, message, millis: 1 })
         };
         self.effect("prove a snapshot of", &snapshot.instance, apply, |_| {}).await
     }

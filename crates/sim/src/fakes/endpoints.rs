@@ -137,7 +137,7 @@ impl Endpoints for SimEndpoints {
     }
 
     fn changes(&self) -> broadcast::Receiver<InstanceId> {
-        // The simulation drives turns by time alone.
+        // The simulation drives reconciliations by time alone.
         broadcast::Sender::new(1).subscribe()
     }
 }
@@ -155,7 +155,7 @@ impl State {
         let wanted = self.audit.instances.get(id).map(|instance| &instance.spec);
         let certificates = wanted.is_some_and(|spec| has_certificates(spec.security));
         let auth = self.host.clusters.get(id).is_some_and(|cluster| cluster.auth);
-        if !was_open && !certificates && !auth && self.host.faulted.get(id) <= self.host.looked.get(id) {
+        if !was_open && !certificates && !auth && self.host.faulted.get(id) <= self.host.last_observed.get(id) {
             found.push(format!("{id} is opened to whoever comes"));
         }
         let https = wanted.is_some_and(|spec| spec.security.https);

@@ -15,7 +15,7 @@ use futures::StreamExt;
 use crate::{
     Sim,
     cluster::Refusal,
-    fakes::believes,
+    fakes::trusts,
     host::{Data, Member},
     sim::State,
 };
@@ -32,7 +32,7 @@ const SMALL: u64 = 20_480;
 const LARGE: u64 = 64 * 1024 * 1024 * 1024;
 
 impl SimEtcd {
-    fn silent(target: &Target, reason: &str) -> Error {
+    fn unresponsive(target: &Target, reason: &str) -> Error {
         Error::NotServing { address: target.address, reason: reason.to_owned() }
     }
 
@@ -40,23 +40,23 @@ impl SimEtcd {
     fn member(state: &State, target: &Target) -> Result<u32> {
         match state.host.at(target.address, state.now) {
             Some((id, ordinal)) if *id == target.instance => Self::let_in(state, target, ordinal),
-            Some(_) => Err(Self::silent(target, "its certificate is not of this instance")),
-            None => Err(Self::silent(target, "connection refused")),
+            Some(_) => Err(Self::unresponsive(target, "its certificate is not of this instance")),
+            None => Err(Self::unresponsive(target, "connection refused")),
         }
     }
 
-    /// Both sides of a handshake believe each other.
+    /// Both sides of a handshake trust each other.
     fn let_in(state: &State, target: &Target, ordinal: u32) -> Result<u32> {
         let Some(client) = &target.credentials else { return Ok(ordinal) };
         let member = state.host.members.get(&(target.instance.clone(), ordinal));
         let sides = member.and_then(|member| Some((member.launch.as_ref()?, member.files.as_ref()?)));
         let Some((launch, files)) = sides.filter(|(launch, _)| launch.https) else { return Ok(ordinal) };
         let now = Some(state.clock());
-        if !believes(&client.ca, &files.server.cert, &files.server.key, now) {
-            return Err(Self::silent(target, "its certificate is not believed"));
+        if !trusts(&client.ca, &files.server.cert, &files.server.key, now) {
+            return Err(Self::unresponsive(target, "its certificate is not believed"));
         }
-        if !believes(&launch.trusts, &client.client.cert, &client.client.key, now) {
-            return Err(Self::silent(target, "bad certificate"));
+        if !trusts(&launch.trusts, &client.client.cert, &client.client.key, now) {
+            return Err(Self::unresponsive(target, "bad certificate"));
         }
         Ok(ordinal)
     }
@@ -66,7 +66,7 @@ impl SimEtcd {
         let ordinal = Self::member(state, target)?;
         let serves = state.host.serves(&target.instance, ordinal, state.now).is_some();
         let data = state.host.members.get(&(target.instance.clone(), ordinal)).and_then(|member| member.data);
-        data.filter(|_| serves).map(|data| (ordinal, data)).ok_or_else(|| Self::silent(target, "no leader"))
+        data.filter(|_| serves).map(|data| (ordinal, data)).ok_or_else(|| Self::unresponsive(target, "no leader"))
     }
 
     /// What the member at the target's address holds, whether or not a quorum stands behind it.
@@ -75,7 +75,7 @@ impl SimEtcd {
         let cluster = state.host.clusters.get(&target.instance).map(|cluster| cluster.id);
         let data = state.host.members.get(&(target.instance.clone(), ordinal)).and_then(|member| member.data);
         let data = data.filter(|data| Some(data.cluster) == cluster);
-        data.map(|data| (ordinal, data)).ok_or_else(|| Self::silent(target, "it has no cluster yet"))
+        data.map(|data| (ordinal, data)).ok_or_else(|| Self::unresponsive(target, "it has no cluster yet"))
     }
 
     /// The first of `through` that serves.
@@ -122,7 +122,7 @@ impl SimEtcd {
     ) -> Result<T> {
         let fault = |state: &mut State| {
             state.host.fault(&target.instance);
-            Self::silent(target, "no answer in time")
+            Self::unresponsive(target, "no answer in time")
         };
         self.0.effect(format!("{what} {}", target.instance), |state| apply(state, target), fault).await
     }
@@ -153,7 +153,7 @@ impl SimEtcd {
             for target in through {
                 state.host.fault(&target.instance);
             }
-            through.first().map_or(Error::NoMemberToAsk, |target| Self::silent(target, "no answer in time"))
+            through.first().map_or(Error::NoMemberToAsk, |target| Self::unresponsive(target, "no answer in time"))
         };
         let apply = |state: &mut State| {
             let target = Self::any(state, through)?;
@@ -196,7 +196,7 @@ fn member(listed: &crate::cluster::Listed) -> ClusterMember {
 
 fn refused(refusal: Refusal, target: &Target, id: u64) -> Error {
     match refusal {
-        Refusal::NoQuorum => SimEtcd::silent(target, "no leader"),
+        Refusal::NoQuorum => SimEtcd::unresponsive(target, "no leader"),
         Refusal::Unsafe => Error::UnsafeReconfiguration { reason: "unhealthy cluster".to_owned() },
         Refusal::TooManyLearners => Error::TooManyLearners,
         Refusal::NotInSync => Error::NotInSync { id },
@@ -232,14 +232,18 @@ impl EtcdAdmin for SimEtcd {
         };
         let fault = |state: &mut State| {
             state.host.fault(&target.instance);
-            Self::silent(target, "no answer in time")
+            Self::unresponsive(target, "no answer in time")
         };
         self.0.effect(format!("probe {}", target.address), apply, fault).await
     }
 
+    async fn probe_briefly(&self, target: &Target, _longest: Duration) -> Result<Serving> {
+        self.probe(target).await
+    }
+
     async fn metrics(&self, target: &Target) -> Result<String> {
         let apply = |state: &mut State| Self::member(state, target).map(|_| "etcd_server_has_leader 1\n".to_owned());
-        let fault = |_: &mut State| Self::silent(target, "no answer in time");
+        let fault = |_: &mut State| Self::unresponsive(target, "no answer in time");
         self.0.effect(format!("metrics {}", target.address), apply, fault).await
     }
 

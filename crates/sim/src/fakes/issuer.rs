@@ -59,7 +59,7 @@ impl Cert {
 }
 
 /// Whether a client that trusts the CAs of `bundle` accepts a server with `cert` and `key`; `at` a time, where that counts.
-pub(crate) fn believes(bundle: &str, cert: &str, key: &str, at: Option<Timestamp>) -> bool {
+pub(crate) fn trusts(bundle: &str, cert: &str, key: &str, at: Option<Timestamp>) -> bool {
     let Some(cert) = Cert::read(cert) else { return false };
     let holds = at.is_none_or(|now| cert.from <= now && now < cert.until);
     cert.key == key && holds && bundle.lines().filter_map(Cert::read).any(|ca| ca.by == cert.by)
@@ -98,20 +98,20 @@ impl State {
         let overlaps = status.rotation.overlap_since.is_some();
         let is_good = |one: &&Arc<ClientCredentials>| {
             of_one_authority(&one.client.cert, &newest.client.cert)
-                || (overlaps && believes(&newest.ca, &one.client.cert, &one.client.key, None))
+                || (overlaps && trusts(&newest.ca, &one.client.cert, &one.client.key, None))
         };
         let mut found = Vec::new();
         for one in held.iter().filter(is_good) {
             for (ordinal, member) in self.host.of(instance).filter(|(_, member)| member.runs()) {
                 let (Some(launch), Some(files)) = (&member.launch, &member.files) else { continue };
-                let believed = believes(&one.ca, &files.server.cert, &files.server.key, None);
-                let let_in = believes(&launch.trusts, &one.client.cert, &one.client.key, None);
-                if believes(&launch.trusts_peers, &one.client.cert, &one.client.key, None) {
+                let trusted = trusts(&one.ca, &files.server.cert, &files.server.key, None);
+                let let_in = trusts(&launch.trusts, &one.client.cert, &one.client.key, None);
+                if trusts(&launch.trusts_peers, &one.client.cert, &one.client.key, None) {
                     found.push(format!("member {ordinal} of {instance} lets in a client at its port for peers"));
                 }
-                if launch.https && !(believed && let_in) {
+                if launch.https && !(trusted && let_in) {
                     found.push(format!(
-                        "member {ordinal} of {instance} and the holder of {} do not get on: believed {believed}, let in {let_in}",
+                        "member {ordinal} of {instance} and the holder of {} do not get on: believed {trusted}, let in {let_in}",
                         one.client.cert.trim()
                     ));
                 }

@@ -22,7 +22,7 @@ use super::{backups::fetched_for, places::free_place, refused};
 use crate::{
     Flaw, Sim,
     cluster::founders,
-    fakes::{believes, shown, time_of},
+    fakes::{shown, time_of, trusts},
     gate::Weather,
     host::{Data, Making, Member, Run, cluster_id},
     sim::State,
@@ -219,7 +219,7 @@ impl Members for SimMembers {
     async fn observe(&self, instance: &InstanceId) -> Result<MembersView, Error> {
         let apply = |state: &mut State| {
             let now = state.now;
-            state.host.look(instance, now);
+            state.host.observe(instance, now);
             state.check_trust(instance);
             state.check_credentials(instance);
             Ok(state.view(instance))
@@ -240,7 +240,7 @@ impl Members for SimMembers {
     }
 
     fn changes(&self) -> broadcast::Receiver<InstanceId> {
-        // The simulation drives turns by time alone.
+        // The simulation drives reconciliations by time alone.
         broadcast::Sender::new(1).subscribe()
     }
 }
@@ -317,7 +317,7 @@ impl State {
             return;
         }
         // One that could not be seen to serve may have begun to since.
-        let seen = self.host.serving_at_look.get(instance).is_some_and(|seen| seen.contains(&ordinal));
+        let seen = self.host.serving_when_observed.get(instance).is_some_and(|seen| seen.contains(&ordinal));
         let runs = seen && self.host.members.get(&(instance.clone(), ordinal)).is_some_and(Member::runs);
         let voters = self.host.clusters.get(instance).map_or(0, crate::cluster::Cluster::voters);
         let others = self.host.up_voters(instance, self.now).iter().filter(|(other, _)| *other != ordinal).count();
@@ -352,7 +352,7 @@ impl State {
         }
     }
 
-    /// Members believe each other, whatever they were started with and show now.
+    /// Members trust each other, whatever they were started with and show now.
     fn check_trust(&mut self, instance: &InstanceId) {
         if self.outdated.contains(instance) {
             return;
@@ -363,7 +363,7 @@ impl State {
             let Some(launch) = &member.launch else { continue };
             let others = running.iter().filter_map(|(other, member)| Some((other, member.files.as_ref()?)));
             for (other, files) in others.filter(|(other, _)| *other != ordinal) {
-                if !believes(&launch.trusts_peers, &files.peer.cert, &files.peer.key, None) {
+                if !trusts(&launch.trusts_peers, &files.peer.cert, &files.peer.key, None) {
                     found.push(format!("member {ordinal} of {instance} does not believe member {other}"));
                 }
             }
@@ -441,7 +441,7 @@ impl State {
 
     fn view(&mut self, instance: &InstanceId) -> MembersView {
         let ordinals: Vec<u32> = self.host.of(instance).map(|(ordinal, _)| ordinal).collect();
-        let found: Vec<Presence> = ordinals.into_iter().map(|ordinal| self.look_at_data(instance, ordinal)).collect();
+        let found: Vec<Presence> = ordinals.into_iter().map(|ordinal| self.observe_data(instance, ordinal)).collect();
         let mut found = found.into_iter();
         let members = self.host.of(instance).map(|(ordinal, member)| MemberView {
             ordinal,
@@ -455,7 +455,7 @@ impl State {
             outdated: member.is_outdated(self.host.release),
             started_with: member.launch.as_ref().map(|launch| launch.line.clone()),
             doubt: None,
-            shows: member.files.as_ref().map(Fingerprint::of),
+            presents: member.files.as_ref().map(Fingerprint::of),
             shown: member.files.as_ref().and_then(shown),
             trusted: None,
             disk_bytes: 0,

@@ -12,7 +12,7 @@ mod time;
 pub(crate) use backups::{SimBackups, Stored};
 pub(crate) use endpoints::SimEndpoints;
 pub(crate) use etcd::{SimEtcd, VERSIONS};
-pub(crate) use issuer::{SimIssuer, believes, shown};
+pub(crate) use issuer::{SimIssuer, shown, trusts};
 pub(crate) use members::SimMembers;
 pub(crate) use store::SimStore;
 pub(crate) use time::{SimClock, SimEntropy, time_of};

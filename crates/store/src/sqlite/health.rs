@@ -126,7 +126,7 @@ fn find_holder(locks: &str, inodes: &[String], own: u32) -> Option<u32> {
     })
 }
 
-/// The result of a write is told, whatever it is.
+/// The result of a write is reported, whatever it is.
 pub(super) fn note<T>(health: &mut Health, result: &Result<T>) {
     match result {
         Ok(_) => health.good(),

@@ -41,7 +41,9 @@ use self::mark::Mark;
 use self::reader::Readers;
 use self::writer::{Command, Guard, Reply, Request};
 use crate::watch::{History, Page, follow};
-use crate::{DEFAULT_HISTORY, Entry, Error, LeaseId, Range, Result, Store, Txn, TxnOutcome, Watch, check_ttl};
+use crate::{
+    DEFAULT_HISTORY, Entry, Error, LeaseId, Range, Result, Selection, Store, Txn, TxnOutcome, Watch, check_ttl,
+};
 
 /// How many writes may wait for the writer; more wait outside, in order.
 const QUEUE: usize = 256;
@@ -235,6 +237,10 @@ impl Store for SqliteStore {
     async fn range(&self, prefix: &str) -> Result<Range> {
         let prefix = prefix.to_owned();
         self.inner.readers.with("read a range", move |connection| Ok(reader::range(connection, &prefix)?)).await
+    }
+
+    async fn select(&self, selections: &'static [Selection]) -> Result<Range> {
+        self.inner.readers.with("read ranges", move |connection| Ok(reader::select(connection, selections)?)).await
     }
 
     async fn txn(&self, txn: Txn) -> Result<TxnOutcome> {

@@ -36,16 +36,16 @@ impl Poller {
     /// Looks every `interval` until the other end of `stopped` is dropped.
     pub(super) fn run(mut self, stopped: &Receiver<()>, interval: Duration) {
         while stopped.recv_timeout(interval) == Err(RecvTimeoutError::Timeout) {
-            self.have_it_looked_after();
-            if let Err(error) = self.look() {
-                // It is looked at again; a lasting failure shows in every write as well.
+            self.request_upkeep();
+            if let Err(error) = self.check() {
+                // It is checked at again; a lasting failure shows in every write as well.
                 tracing::warn!(%error, "cannot look for changes of the store");
             }
         }
     }
 
     /// One request at a time: the writer may be waiting for a lock.
-    fn have_it_looked_after(&mut self) {
+    fn request_upkeep(&mut self) {
         let is_answered = self
             .looking
             .as_mut()
@@ -53,12 +53,12 @@ impl Poller {
         if is_answered && let Some(requests) = self.requests.upgrade() {
             let (reply, answer) = oneshot::channel();
             // A full queue is looked after as it is.
-            self.looking = requests.try_send(Request { command: Command::Look, reply }).ok().map(|()| answer);
+            self.looking = requests.try_send(Request { command: Command::Check, reply }).ok().map(|()| answer);
         }
     }
 
-    fn look(&mut self) -> rusqlite::Result<()> {
-        // Without a change by any other connection this costs one look at shared memory.
+    fn check(&mut self) -> rusqlite::Result<()> {
+        // Without a change by any other connection this costs one read of shared memory.
         let version = self.connection.pragma_query_value(None, "data_version", |row| row.get(0))?;
         if self.seen != Some(version) {
             let newest = schema::revision(&self.connection)?;

@@ -10,7 +10,7 @@ use tokio::sync::Semaphore;
 use super::files::Files;
 use super::schema;
 use crate::watch::{PAGE_REVISIONS, Page};
-use crate::{Entry, Error, Event, EventKind, FIRST_REVISION, LeaseId, Range, Result, prefix_end};
+use crate::{Entry, Error, Event, EventKind, FIRST_REVISION, LeaseId, Range, Result, Selection, prefix_end};
 
 /// How many reads run at once.
 const READERS: usize = 2;
@@ -81,6 +81,7 @@ impl Readers {
 }
 
 pub(super) const COLUMNS: &str = "key, value, create_revision, mod_revision, version, lease";
+const WITHOUT_VALUE: &str = "key, x'', create_revision, mod_revision, version, lease";
 
 fn entry_of(row: &Row<'_>) -> rusqlite::Result<Entry> {
     Ok(Entry {
@@ -103,10 +104,14 @@ pub(super) fn entry(connection: &Connection, key: &str) -> rusqlite::Result<Opti
 
 /// The entries under `prefix`, in key order.
 pub(super) fn entries(connection: &Connection, prefix: &str) -> rusqlite::Result<Vec<Entry>> {
+    rows(connection, COLUMNS, prefix)
+}
+
+fn rows(connection: &Connection, columns: &str, prefix: &str) -> rusqlite::Result<Vec<Entry>> {
     let end = prefix_end(prefix);
     let before = if end.is_some() { "AND key < ?2" } else { "AND ?2 IS NULL" };
     connection
-        .prepare_cached(&format!("SELECT {COLUMNS} FROM entries WHERE key >= ?1 {before} ORDER BY key"))?
+        .prepare_cached(&format!("SELECT {columns} FROM entries WHERE key >= ?1 {before} ORDER BY key"))?
         .query_map((prefix, end), entry_of)?
         .collect()
 }
@@ -115,6 +120,19 @@ pub(super) fn entries(connection: &Connection, prefix: &str) -> rusqlite::Result
 pub(super) fn range(connection: &Connection, prefix: &str) -> rusqlite::Result<Range> {
     let snapshot = connection.unchecked_transaction()?;
     Ok(Range { revision: schema::revision(&snapshot)?, entries: entries(&snapshot, prefix)? })
+}
+
+/// The entries of all selections and the revision at which they are true.
+pub(super) fn select(connection: &Connection, selections: &[Selection]) -> rusqlite::Result<Range> {
+    let snapshot = connection.unchecked_transaction()?;
+    let mut range = Range { revision: schema::revision(&snapshot)?, entries: Vec::new() };
+    for selection in selections {
+        range.entries.extend(match selection {
+            Selection::Entries(prefix) => rows(&snapshot, COLUMNS, prefix)?,
+            Selection::Keys(prefix) => rows(&snapshot, WITHOUT_VALUE, prefix)?,
+        });
+    }
+    Ok(range)
 }
 
 /// The revision that a watch asked to start at `from` (0: now) starts at.

@@ -30,7 +30,7 @@ pub(super) enum Command {
     Revoke(LeaseId),
     Expire,
     /// See whether the store can be written, and look after its log.
-    Look,
+    Check,
     /// Commit what came before, then end.
     Stop,
 }
@@ -119,7 +119,7 @@ impl Writer {
                 taken
             })
             .unzip();
-        let is_idle = commands.iter().all(|command| matches!(command, Command::Look));
+        let is_idle = commands.iter().all(|command| matches!(command, Command::Check));
         let committed = self.commit_guarded(commands);
         match committed {
             Ok((answers, newest)) => {
@@ -254,7 +254,7 @@ impl Batch<'_> {
                 Ok(Reply::Done)
             }
             Command::Expire => Ok(Reply::Expired(std::mem::take(&mut self.expired))),
-            Command::Look | Command::Stop => Ok(Reply::Done),
+            Command::Check | Command::Stop => Ok(Reply::Done),
         }
     }
 

@@ -1,4 +1,4 @@
-//! Bringing a lost store back: from the newest copy that opens with a key at hand. What was there is put aside, not deleted.
+//! Bringing a lost store back: from the newest copy that opens with a key at hand. What was there is quarantined, not deleted.
 
 use std::fs;
 use std::io;
@@ -66,7 +66,7 @@ pub fn search(stores: &[PathBuf], keys: &[PathBuf]) -> Search {
         }
     }
     for path in stores {
-        match look(path, &sealers) {
+        match examine(path, &sealers) {
             Ok(Some(source)) => found.sources.push(source),
             Ok(None) => {}
             Err(reason) => found.useless.push((path.clone(), reason)),
@@ -77,7 +77,7 @@ pub fn search(stores: &[PathBuf], keys: &[PathBuf]) -> Search {
     found
 }
 
-fn look(path: &Path, sealers: &[(&PathBuf, Sealer)]) -> Result<Option<Source>, String> {
+fn examine(path: &Path, sealers: &[(&PathBuf, Sealer)]) -> Result<Option<Source>, String> {
     let with_causes = |error: Error| error.with_causes();
     let peek = match Peek::open(path).map_err(with_causes)? {
         Ok(peek) => peek,
@@ -98,13 +98,13 @@ fn is_absent(error: &Error) -> bool {
     matches!(error, Error::File { source, .. } if source.kind() == io::ErrorKind::NotFound)
 }
 
-/// Puts `source` in the place of the store in `dir`, which no process uses; what was there goes to `aside`, a new folder.
-/// Without a source an empty store begins, under the key in `key` or a new one. Answers what was put aside.
+/// Puts `source` in the place of the store in `dir`, which no process uses; what was there goes to `quarantined`, a new folder.
+/// Without a source an empty store begins, under the key in `key` or a new one. Answers what was quarantined.
 pub async fn put_in_place(
     dir: &Path,
     source: Option<&Source>,
     key: Option<&Path>,
-    aside: &Path,
+    quarantined: &Path,
 ) -> Result<Vec<PathBuf>> {
     let (store, key_file) = (dir.join(STORE_FILE), dir.join(KEY_FILE));
     let master = match source.map(|source| source.key.as_path()).or(key) {
@@ -134,8 +134,8 @@ pub async fn put_in_place(
     old.extend((!is_same_key).then(|| key_file.clone()));
     for path in old {
         let Some(name) = path.file_name().filter(|_| fs::symlink_metadata(&path).is_ok()) else { continue };
-        let to = aside.join(name);
-        let renamed = make_private_dir(aside).and_then(|()| fs::rename(&path, &to));
+        let to = quarantined.join(name);
+        let renamed = make_private_dir(quarantined).and_then(|()| fs::rename(&path, &to));
         renamed.map_err(|source| Error::File { doing: "rename", path: path.clone(), source })?;
         moved.push(to);
     }

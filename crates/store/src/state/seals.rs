@@ -4,7 +4,7 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 
-use crate::records::KEY_PAIRS;
+use crate::records::{KEY_PAIRS, SECRETS};
 use crate::seal::Sealer;
 use crate::sqlite::peek::Peek;
 use crate::{Compare, Entry, Result, Store, Txn};
@@ -14,7 +14,7 @@ const CANARY: &str = "seal/canary";
 const TEXT: &[u8] = b"cetcd";
 
 /// Prefixes of records that are sealed as a whole.
-const SEALED: [&str; 3] = ["/secrets/", "/backup-keys/", "/prometheus-secrets/"];
+const SEALED: [&str; 3] = [SECRETS, "/backup-keys/", "/prometheus-secrets/"];
 
 /// Whether `sealer` has the key of `store`. A store without any secret takes every key.
 pub(super) fn opens(store: &Peek, sealer: &Sealer) -> Result<bool> {

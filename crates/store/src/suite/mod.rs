@@ -39,6 +39,7 @@ macro_rules! behaviour_suite {
         $crate::behaviour_suite!(@tests $fixture;
             an_empty_store_is_at_the_first_revision,
             a_put_makes_one_revision_and_counts_versions,
+            a_selection_has_only_its_prefixes_and_of_keys_no_values,
             a_deleted_key_starts_anew,
             a_transaction_is_all_or_nothing,
             a_failed_comparison_takes_the_other_branch,
@@ -53,7 +54,7 @@ macro_rules! behaviour_suite {
             a_watch_wakes_for_changes_and_sees_its_prefix_only,
             a_watch_sees_every_write_of_concurrent_writers_in_order,
             a_compacted_revision_is_refused_with_the_oldest_one,
-            a_slow_watcher_is_told_that_it_fell_behind,
+            a_slow_watcher_learns_that_it_fell_behind,
             a_dropped_wait_loses_no_event,
             a_lease_takes_its_keys_along_when_it_expires,
             a_kept_lease_lives_on,

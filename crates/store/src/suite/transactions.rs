@@ -3,7 +3,9 @@
 use std::sync::Arc;
 
 use super::{Fixture, keys, put, seen, value};
-use crate::{Compare, Entry, Error, FIRST_REVISION, LeaseId, MAX_KEY_BYTES, MAX_VALUE_BYTES, Op, Store, Txn};
+use crate::{
+    Compare, Entry, Error, FIRST_REVISION, LeaseId, MAX_KEY_BYTES, MAX_VALUE_BYTES, Op, Selection, Store, Txn,
+};
 
 /// Adds one to the number at `key` by comparing and setting until no other write came in between.
 async fn increment(store: &dyn Store, key: &str) {
@@ -35,6 +37,16 @@ pub async fn a_put_makes_one_revision_and_counts_versions(fixture: &dyn Fixture)
     let expected =
         Entry { key: "a".to_owned(), value: "2".into(), create_revision: 2, mod_revision: 4, version: 2, lease: None };
     assert_eq!(store.get("a").await.unwrap(), Some(expected));
+}
+
+pub async fn a_selection_has_only_its_prefixes_and_of_keys_no_values(fixture: &dyn Fixture) {
+    let store = fixture.store();
+    for key in ["a/1", "b/1", "c/1"] {
+        put(&store, key, "value").await;
+    }
+    let range = store.select(&[Selection::Entries("b/"), Selection::Keys("a/")]).await.unwrap();
+    let found: Vec<_> = range.entries.iter().map(|one| (one.key.as_str(), one.value.len(), one.mod_revision)).collect();
+    assert_eq!((range.revision, found), (4, vec![("b/1", 5, 3), ("a/1", 0, 2)]));
 }
 
 pub async fn a_deleted_key_starts_anew(fixture: &dyn Fixture) {

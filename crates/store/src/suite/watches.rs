@@ -94,7 +94,7 @@ pub async fn a_compacted_revision_is_refused_with_the_oldest_one(fixture: &dyn F
     assert_eq!(seen(&mut watch).await.0, oldest);
 }
 
-pub async fn a_slow_watcher_is_told_that_it_fell_behind(fixture: &dyn Fixture) {
+pub async fn a_slow_watcher_learns_that_it_fell_behind(fixture: &dyn Fixture) {
     let store = fixture.store();
     let mut watch = store.watch("", 2).await.unwrap();
     for n in 0..HISTORY * 2 {
@@ -116,7 +116,7 @@ pub async fn a_dropped_wait_loses_no_event(fixture: &dyn Fixture) {
     let store = fixture.store();
     let mut watch = store.watch("", 2).await.unwrap();
     for n in 0..20 {
-        // Given up at whatever point it has come to after one poll.
+        // Abandoned at whatever point it has come to after one poll.
         drop(futures::poll!(Box::pin(watch.next())));
         if n % 2 == 0 {
             put(&store, "a", "1").await;

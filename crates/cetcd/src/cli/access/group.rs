@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{PAGE, listed, policy, uin};
 use crate::cli::{
     client::Client,
-    output::{Format, print, tell, text},
+    output::{Format, inform, print, text},
 };
 
 /// Groups.
@@ -77,7 +77,7 @@ pub fn run(client: &Client, command: &Groups, format: Format) -> Result<()> {
                 let pairs: Vec<_> = users.iter().map(|uin| json!({ "GroupId": id, "Uin": uin })).collect();
                 client.call("AddUserToGroup", &json!({ "Info": pairs }))?;
             }
-            tell!("the group {name} is made");
+            inform!("the group {name} is made");
             Ok(())
         }
         Groups::List => {
@@ -107,7 +107,7 @@ pub fn run(client: &Client, command: &Groups, format: Format) -> Result<()> {
         }
         Groups::Delete { name } => {
             client.call("DeleteGroup", &json!({ "GroupId": id(client, name)? }))?;
-            tell!("the group {name} is deleted; its users stay");
+            inform!("the group {name} is deleted; its users stay");
             Ok(())
         }
     }

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{listed, uin};
 use crate::cli::{
     client::Client,
-    output::{Format, print, print_data, say, tell, text},
+    output::{Format, inform, print, print_data, say, text},
 };
 
 /// Policies.
@@ -71,7 +71,7 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
         }
         Policies::Delete { name } => {
             client.call("DeletePolicy", &json!({ "PolicyId": [id(client, name)?] }))?;
-            tell!("the policy {name} is deleted");
+            inform!("the policy {name} is deleted");
             Ok(())
         }
         Policies::Attach { policy, user } => {
@@ -95,10 +95,10 @@ fn write(client: &Client, name: &str, file: &PathBuf) -> Result<()> {
     };
     if let Some(present) = found(client, name)? {
         client.call("UpdatePolicy", &json!({ "PolicyId": present, "PolicyDocument": document }))?;
-        tell!("the policy {name} is changed, at once for everyone that it is attached to");
+        inform!("the policy {name} is changed, at once for everyone that it is attached to");
     } else {
         client.call("CreatePolicy", &json!({ "PolicyName": name, "PolicyDocument": document }))?;
-        tell!("the policy {name} is made; `cetcd access policy attach {name} USER` gives it to a user");
+        inform!("the policy {name} is made; `cetcd access policy attach {name} USER` gives it to a user");
     }
     Ok(())
 }

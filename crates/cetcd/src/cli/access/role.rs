@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{listed, policy};
 use crate::cli::{
     client::Client,
-    output::{Format, print, print_data, say, tell, text},
+    output::{Format, inform, print, print_data, say, text},
 };
 
 /// Roles.
@@ -60,7 +60,7 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
             for id in policies {
                 client.call("AttachRolePolicy", &json!({ "PolicyId": id, "AttachRoleName": name }))?;
             }
-            tell!("the role {name} is {}", if is_there { "changed" } else { "made" });
+            inform!("the role {name} is {}", if is_there { "changed" } else { "made" });
             Ok(())
         }
         Roles::List => {
@@ -72,7 +72,7 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
         }
         Roles::Delete { name } => {
             client.call("DeleteRole", &json!({ "RoleName": name }))?;
-            tell!("the role {name} is deleted");
+            inform!("the role {name} is deleted");
             Ok(())
         }
         Roles::Assume { arn, session, duration } => {
@@ -88,7 +88,7 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
                 text(&made["TmpSecretKey"]),
                 text(&made["Token"])
             )?;
-            tell!("good until {}", text(&answer["Expiration"]));
+            inform!("good until {}", text(&answer["Expiration"]));
             Ok(())
         }
     }

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{policy, uin};
 use crate::cli::{
     client::Client,
-    output::{Format, print, print_data, say, tell, text},
+    output::{Format, inform, print, print_data, say, text},
 };
 
 /// Sub-users.
@@ -80,7 +80,7 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
                 client.call("AttachUserPolicy", &json!({ "PolicyId": id, "AttachUin": made["Uin"] }))?;
             }
             if policy.is_empty() {
-                tell!("{name} may do nothing yet: `cetcd access policy attach POLICY {name}` changes that");
+                inform!("{name} may do nothing yet: `cetcd access policy attach POLICY {name}` changes that");
             }
             show_key(format, &made["SecretId"], &made["SecretKey"])
         }
@@ -93,7 +93,7 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
         }
         Users::Delete { name } => {
             client.call("DeleteUser", &json!({ "Name": name, "Force": 1 }))?;
-            tell!("{name} is deleted; its key pairs are not good any more");
+            inform!("{name} is deleted; its key pairs are not good any more");
             Ok(())
         }
     }
@@ -134,6 +134,6 @@ fn show_key(format: Format, id: &Value, secret: &Value) -> Result<()> {
         }
         Format::Json | Format::Yaml => print_data(format, &json!({ "SecretId": id, "SecretKey": secret }))?,
     }
-    tell!("the secret is not shown again");
+    inform!("the secret is not shown again");
     Ok(())
 }

@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 use super::{from_stdin, from_terminal};
 use crate::cli::{
     client::Client,
-    output::{Format, print, tell, text},
+    output::{Format, inform, print, text},
 };
 
 /// The most users or roles that one answer has.
@@ -145,7 +145,9 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             }
             client.call("SetEtcdUser", &Value::Object(wanted))?;
             if password.is_none() {
-                tell!("a certificate lets {name} in without a password: `cetcd credentials issue {id} --user {name}`");
+                inform!(
+                    "a certificate lets {name} in without a password: `cetcd credentials issue {id} --user {name}`"
+                );
             }
             Ok(())
         }

@@ -5,7 +5,7 @@ use proptest::prelude::*;
 use super::*;
 use crate::{
     backup::{
-        Drill, Origin,
+        Origin, RestoreTestReport,
         testing::{contents, manual, policy, taken},
     },
     testing::at,
@@ -19,15 +19,18 @@ fn id() -> InstanceId {
 }
 
 fn plan(policies: &[Policy], snapshots: &[Snapshot], now: i64) -> Next {
-    next(&Look { instance: &id(), born: at(0), ready: true, policies, snapshots, before_change: CHANGE }, at(now))
+    next(
+        &Observation { instance: &id(), born: at(0), ready: true, policies, snapshots, before_change: CHANGE },
+        at(now),
+    )
 }
 
 fn take(name: &str) -> Next {
     Next::Take { name: name.to_owned() }
 }
 
-fn passed() -> Drill {
-    Drill { at: at(0), passed: true, message: String::new(), millis: 1 }
+fn passed() -> RestoreTestReport {
+    RestoreTestReport { at: at(0), passed: true, message: String::new(), millis: 1 }
 }
 
 #[test]
@@ -114,7 +117,7 @@ fn nothing_is_begun_for_what_cannot_be_asked_but_what_was_deleted_goes() {
     gone.deleting = true;
     let (id, policies) = (id(), [p]);
     let unasked = |all: &[Snapshot]| {
-        let look = Look {
+        let observation = Observation {
             instance: &id,
             born: at(0),
             ready: false,
@@ -122,33 +125,33 @@ fn nothing_is_begun_for_what_cannot_be_asked_but_what_was_deleted_goes() {
             snapshots: all,
             before_change: CHANGE,
         };
-        next(&look, at(5000))
+        next(&observation, at(5000))
     };
     assert_eq!(unasked(&[]), Next::Wait { until: None });
     assert_eq!(unasked(&[gone]), Next::Delete { name: "p-1".to_owned() });
 }
 
 #[test]
-fn the_newest_that_was_never_restored_is_proved_first() {
+fn the_newest_that_was_never_restored_is_verified_first() {
     let mut p = policy("p", 1000, 5);
     p.last_slot = p.slot_before(&id(), at(0), at(3500));
     let all = [taken("p", 1000), taken("p", 2000), taken("p", 3000)];
-    assert_eq!(plan(&[p], &all, 3500), Next::Drill { name: "p-3000".to_owned() });
+    assert_eq!(plan(&[p], &all, 3500), Next::RestoreTest { name: "p-3000".to_owned() });
 }
 
 #[test]
-fn a_sample_is_proved_where_the_policy_says_so() {
+fn a_sample_is_verified_where_the_policy_says_so() {
     let mut p = policy("p", 1000, 50);
-    p.drill_every = 3;
+    p.test_every = 3;
     p.last_slot = p.slot_before(&id(), at(0), at(9500));
     let mut all: Vec<Snapshot> = vec![taken("p", 1000)];
-    all[0].drill = Some(passed());
+    all[0].restore_test = Some(passed());
     all.push(taken("p", 2000));
     all.push(taken("p", 3000));
     assert!(matches!(plan(std::slice::from_ref(&p), &all, 9500), Next::Wait { .. }));
     all.push(taken("p", 4000));
-    assert_eq!(plan(std::slice::from_ref(&p), &all, 9500), Next::Drill { name: "p-4000".to_owned() });
-    p.drill_every = 0;
+    assert_eq!(plan(std::slice::from_ref(&p), &all, 9500), Next::RestoreTest { name: "p-4000".to_owned() });
+    p.test_every = 0;
     assert!(matches!(plan(&[p], &all, 9500), Next::Wait { .. }));
 }
 
@@ -202,11 +205,11 @@ impl World {
                     _ => snapshot.succeed(contents(), at(self.now)),
                 }
             }
-            Next::Drill { name } => {
+            Next::RestoreTest { name } => {
                 let snapshot = self.snapshots.iter_mut().find(|s| s.name == name).unwrap();
-                assert!(snapshot.drill.is_none());
-                let drill = Drill { at: now, passed: luck > 1, message: String::new(), millis: 1 };
-                snapshot.drill = Some(drill);
+                assert!(snapshot.restore_test.is_none());
+                let restore_test = RestoreTestReport { at: now, passed: luck > 1, message: String::new(), millis: 1 };
+                snapshot.restore_test = Some(restore_test);
             }
             Next::Wait { until } => {
                 let until = until.expect("a policy is always due some time").as_second();
@@ -256,7 +259,7 @@ fn a_snapshot_that_is_being_restored_is_removed_only_once_that_is_over() {
 fn retention_passes_over_what_is_being_restored() {
     let mut all: Vec<Snapshot> = (1..=4).map(|n| taken("p", n * 100)).collect();
     for snapshot in &mut all {
-        snapshot.drill = Some(passed());
+        snapshot.restore_test = Some(passed());
     }
     all[0].hold_for("r", at(400));
     let policy = Policy { last_slot: Some(at(400)), ..policy("p", 86_400, 2) };

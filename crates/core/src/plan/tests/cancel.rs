@@ -1,4 +1,4 @@
-//! Changes that are taken back: what was there before the change is all that the way back asks for.
+//! Changes that are reverted: what was there before the change is all that the way back asks for.
 
 use super::{
     healing::{decided, well},
@@ -14,13 +14,13 @@ fn take_back((instance, _, _): &mut World, kind: TaskKind, change: impl Fn(&mut 
     change(&mut instance.spec);
     instance.generation += 1;
     assert_ne!(instance.spec, before, "{kind:?}");
-    instance.spec = instance.spec.taken_back(before, kind);
+    instance.spec = instance.spec.reverted(before, kind);
     instance.generation += 1;
     kind.way_back(instance.spec.internet.is_some())
 }
 
 #[test]
-fn a_change_of_any_kind_that_nothing_came_of_is_taken_back_at_once() {
+fn a_change_of_any_kind_that_nothing_came_of_is_reverted_at_once() {
     type Change = (TaskKind, fn() -> World, fn(&mut Spec));
     let changes: [Change; 7] = [
         (TaskKind::ResizeInstance, || well(3), |spec| spec.size = 5),
@@ -60,7 +60,7 @@ fn a_change_of_any_kind_that_nothing_came_of_is_taken_back_at_once() {
 }
 
 #[test]
-fn a_password_that_was_given_beside_a_change_stays_when_the_change_is_taken_back() {
+fn a_password_that_was_given_beside_a_change_stays_when_the_change_is_reverted() {
     let mut world = well(3);
     take_back(&mut world, TaskKind::ResizeInstance, |spec| {
         (spec.size, spec.auth.password_generation) = (5, 7);

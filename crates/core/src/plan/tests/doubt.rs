@@ -21,11 +21,11 @@ fn unreadable() -> Presence {
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum State {
     Serves,
-    Silent,
+    Unresponsive,
     Ended,
 }
 
-const STATES: [State; 3] = [State::Serves, State::Silent, State::Ended];
+const STATES: [State; 3] = [State::Serves, State::Unresponsive, State::Ended];
 
 /// Whether it touches what `ordinal` holds, or its place among the members.
 fn touches(action: &Action, ordinal: u32) -> bool {

@@ -76,7 +76,7 @@ fn hash(ordinal: u32, hash: u32) -> KeysHash {
 }
 
 #[test]
-fn every_disagreement_of_up_to_five_members_is_settled_by_a_majority_or_by_nobody() {
+fn every_disagreement_of_up_to_five_members_is_settled_by_a_majority_or_by_no_one() {
     for size in [1u8, 3, 5] {
         let count = u32::from(size);
         // Each member: one of three hashes, or none.
@@ -111,7 +111,7 @@ fn every_disagreement_of_up_to_five_members_is_settled_by_a_majority_or_by_nobod
 
 /// Found by the simulation, seed 2231: it waited for ever for the one whose word would have decided.
 #[test]
-fn while_members_differ_the_one_who_could_decide_is_given_what_it_takes_to_start() {
+fn while_members_differ_the_one_that_could_decide_is_given_what_it_takes_to_start() {
     let mut world = well(3);
     world.2.corrupt = true;
     world.2.hashes = vec![hash(0, 1), hash(2, 2)];
@@ -225,7 +225,7 @@ fn no_member_is_quarantined_that_the_others_need() {
     assert_eq!(decided(&world), Step::Act(Action::RestartMembers { ordinals: vec![1] }));
 }
 
-fn silent(seconds: i64) -> (Instance, Status, Observed) {
+fn unresponsive(seconds: i64) -> (Instance, Status, Observed) {
     let mut world = well(3);
     world.2.members[1].health = Health::NotServing("no answer".to_owned());
     world.1.members[1].unresponsive_since = Some(at(NOW - seconds));
@@ -236,26 +236,26 @@ fn silent(seconds: i64) -> (Instance, Status, Observed) {
 #[test]
 fn a_member_that_runs_and_does_not_serve_is_started_again_after_a_minute() {
     let longest = unresponsive::TIMEOUT.as_secs();
-    assert!(matches!(decided(&silent(longest - 1)), Step::Wait { .. }));
-    assert_eq!(decided(&silent(longest)), Step::Act(Action::EndUnresponsive { ordinal: 1 }));
-    let mut needed = silent(longest);
+    assert!(matches!(decided(&unresponsive(longest - 1)), Step::Wait { .. }));
+    assert_eq!(decided(&unresponsive(longest)), Step::Act(Action::EndUnresponsive { ordinal: 1 }));
+    let mut needed = unresponsive(longest);
     needed.2.members[0].health = Health::NotServing("no answer".to_owned());
     assert!(!matches!(decided(&needed), Step::Act(Action::EndUnresponsive { .. })), "the others have no quorum");
 }
 
 /// `silent` members of `size` that have not answered for so many seconds, while none serves.
-fn nobody_serves(size: u8, silent: &[u32], seconds: i64) -> (Instance, Status, Observed) {
+fn none_serves(size: u8, unresponsive: &[u32], seconds: i64) -> (Instance, Status, Observed) {
     let mut world = well(size);
     world.2.membership = None;
     for (member, record) in world.2.members.iter_mut().zip(&mut world.1.members) {
         member.health = Health::NotServing("no leader".to_owned());
-        record.unresponsive_since = silent.contains(&member.ordinal).then(|| at(NOW - seconds));
+        record.unresponsive_since = unresponsive.contains(&member.ordinal).then(|| at(NOW - seconds));
     }
     let survivor_state = |ordinal| SurvivorState {
         ordinal,
         cluster_id: CLUSTER,
         member_id: u64::from(ordinal),
-        answers: !silent.contains(&ordinal),
+        answers: !unresponsive.contains(&ordinal),
         learner: false,
         led: false,
         index: 7,
@@ -267,23 +267,23 @@ fn nobody_serves(size: u8, silent: &[u32], seconds: i64) -> (Instance, Status, O
 }
 
 #[test]
-fn who_is_silent_while_nobody_serves_is_started_again_after_three_minutes() {
+fn a_member_that_is_unresponsive_while_no_member_serves_is_started_again_after_three_minutes() {
     let ends = |world: &(Instance, Status, Observed), ordinal| {
         decided(world) == Step::Act(Action::EndUnresponsive { ordinal })
     };
     let longest = 3 * unresponsive::TIMEOUT.as_secs();
-    assert!(ends(&nobody_serves(1, &[0], longest), 0));
-    assert!(ends(&nobody_serves(3, &[1, 2], longest), 1));
-    let soon = nobody_serves(3, &[1, 2], longest - 1);
+    assert!(ends(&none_serves(1, &[0], longest), 0));
+    assert!(ends(&none_serves(3, &[1, 2], longest), 1));
+    let soon = none_serves(3, &[1, 2], longest - 1);
     assert!(matches!(decided(&soon), Step::Wait { .. }));
     // A member that answers is not unresponsive, and a controller that hears none should not end all.
-    assert!(matches!(decided(&nobody_serves(3, &[0, 1, 2], longest)), Step::Wait { .. }));
+    assert!(matches!(decided(&none_serves(3, &[0, 1, 2], longest)), Step::Wait { .. }));
 }
 
 #[test]
-fn who_cannot_answer_without_the_others_is_left_alone() {
+fn a_member_that_cannot_answer_without_the_others_is_left_alone() {
     // etcd does not answer when it is started again without a quorum.
-    let mut world = nobody_serves(3, &[0], 3 * unresponsive::TIMEOUT.as_secs());
+    let mut world = none_serves(3, &[0], 3 * unresponsive::TIMEOUT.as_secs());
     world.2.members[1].process = Process::Exited { at: at(NOW), quick_exits: 1 };
     assert!(!matches!(decided(&world), Step::Act(Action::EndUnresponsive { .. })));
 }
@@ -305,7 +305,7 @@ fn a_member_that_starts_in_vain_is_started_again_after_ever_longer_times() {
     let minutes: Vec<i64> = (0..9).map(|times| unresponsive::timeout(times).as_mins()).collect();
     assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60, 60]);
     assert_eq!(unresponsive::timeout(u32::MAX), unresponsive::LONGEST_TIMEOUT);
-    let mut again = silent(4 * 60 - 1);
+    let mut again = unresponsive(4 * 60 - 1);
     again.1.members[1].restarted_unresponsive = 2;
     assert!(matches!(decided(&again), Step::Wait { .. }));
     again.1.members[1].unresponsive_since = Some(at(NOW - 4 * 60));
@@ -314,11 +314,11 @@ fn a_member_that_starts_in_vain_is_started_again_after_ever_longer_times() {
 
 #[test]
 fn a_member_whose_certificate_has_ended_is_given_other_keys_at_once_and_others_when_they_are_started_again() {
-    let mut world = silent(1);
+    let mut world = unresponsive(1);
     world.1.rotation.trust = 1;
-    world.2.members.iter_mut().for_each(|member| member.shows = OnDisk::OtherKeys);
+    world.2.members.iter_mut().for_each(|member| member.presents = OnDisk::OtherKeys);
     assert!(matches!(decided(&world), Step::Wait { .. }));
-    world.2.members[1].shows = OnDisk::Ended;
+    world.2.members[1].presents = OnDisk::Ended;
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
 }
 
@@ -326,9 +326,9 @@ fn a_member_whose_certificate_has_ended_is_given_other_keys_at_once_and_others_w
 fn connections_from_before_a_revocation_end_once_every_member_refuses_the_certificate() {
     let mut world = well(3);
     (world.2.issued.revocations, world.2.endpoint.revocations) = (1, Some(0));
-    world.2.members[1].shows = OnDisk::OtherCertificates;
+    world.2.members[1].presents = OnDisk::OtherCertificates;
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
-    world.2.members[1].shows = OnDisk::Same;
+    world.2.members[1].presents = OnDisk::Same;
     assert_eq!(decided(&world), Step::Act(Action::EndConnections));
     world.2.endpoint.revocations = Some(1);
     assert_eq!(decided(&world), Step::Converged);
@@ -348,7 +348,7 @@ fn second_voter(adding: bool) -> (Instance, Status, Observed) {
 }
 
 #[test]
-fn a_second_voter_is_started_though_nobody_tells_that_it_was_added() {
+fn a_second_voter_is_started_though_no_one_reports_that_it_was_added() {
     assert_eq!(decided(&second_voter(true)), Step::Act(Action::JoinMember { ordinal: 1 }));
     assert!(!matches!(decided(&second_voter(false)), Step::Act(Action::JoinMember { .. })), "nobody added it");
     let mut served = second_voter(true);
@@ -418,13 +418,13 @@ fn clients_reach_the_first_that_serves_before_others_are_added() {
 
 /// Seed 2912: the control plane was away until the certificates had ended, amid a rotation, while one member differed.
 #[test]
-fn members_whose_certificates_have_ended_get_others_also_while_nobody_can_tell_who_differs() {
+fn members_whose_certificates_have_ended_get_others_also_while_no_one_can_report_who_differs() {
     let mut world = well(3);
     world.2.corrupt = true;
     world.2.hashes = vec![hash(0, 1)];
     for member in &mut world.2.members[1..] {
         member.health = Health::NotServing("its certificate has ended".to_owned());
-        member.shows = OnDisk::Ended;
+        member.presents = OnDisk::Ended;
         member.started_with = Some("the line before".to_owned());
     }
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1, 2] }));
@@ -432,14 +432,14 @@ fn members_whose_certificates_have_ended_get_others_also_while_nobody_can_tell_w
 
 /// Seed 13786: a member was removed, and the only other one's certificate ended before the control plane came back.
 #[test]
-fn nobody_is_started_who_may_have_been_removed_while_one_runs_who_will_tell() {
+fn no_member_is_started_that_may_have_been_removed_while_one_runs_that_will_report() {
     let mut world = well(3);
     world.2.membership = None;
     world.2.members[0].process = Process::Exited { at: at(NOW - 3600), quick_exits: 0 };
     world.2.members[0].health = Health::NotAsked;
     for member in &mut world.2.members[1..] {
         member.health = Health::NotServing("its certificate has ended".to_owned());
-        member.shows = OnDisk::Ended;
+        member.presents = OnDisk::Ended;
     }
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1, 2] }));
 }

@@ -87,7 +87,7 @@ fn an_address_is_reserved_before_anything_else_is_done_about_it() {
 }
 
 #[test]
-fn nothing_is_opened_before_every_member_shows_a_certificate_for_the_address() {
+fn nothing_is_opened_before_every_member_presents_a_certificate_for_the_address() {
     let mut world = reserved();
     let validity = Validity { from: at(1_000_000 - HOUR), until: at(LATE) };
     let leaf = Leaf { holder: Holder::Server(1), validity, limit: at(LATE), named: false };
@@ -98,16 +98,16 @@ fn nothing_is_opened_before_every_member_shows_a_certificate_for_the_address() {
     assert!(matches!(decided(&world), Step::Act(Action::RestartMembers { .. })), "{:?}", decided(&world));
     world.2.members[2].process = process;
     world.2.issued.leaves[0].named = true;
-    world.2.members[1].shows = OnDisk::OtherCertificates;
+    world.2.members[1].presents = OnDisk::OtherCertificates;
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
-    world.2.members[1].shows = OnDisk::Same;
+    world.2.members[1].presents = OnDisk::Same;
     assert_eq!(route_of(&world), Some(route()));
 }
 
 #[test]
 fn what_is_open_stays_open_while_certificates_are_renewed_and_members_are_away() {
     let mut world = open();
-    world.2.members[1].shows = OnDisk::OtherCertificates;
+    world.2.members[1].presents = OnDisk::OtherCertificates;
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
     let mut world = open();
     world.2.members[1].process = Process::Exited { at: at(0), quick_exits: 0 };
@@ -126,7 +126,7 @@ fn it_is_waited_for_until_it_was_open_once_and_never_again() {
 }
 
 #[test]
-fn other_networks_are_told_at_once_also_while_a_member_is_away() {
+fn other_networks_are_reported_at_once_also_while_a_member_is_away() {
     let mut world = open();
     world.0.spec.internet.as_mut().unwrap().allowed.truncate(1);
     world.2.members[1].process = Process::Exited { at: at(1_000_000), quick_exits: 5 };
@@ -150,20 +150,20 @@ fn it_is_closed_before_the_address_is_given_back() {
 #[test]
 fn where_only_a_password_protects_it_is_open_only_while_passwords_are_asked_for() {
     assert_eq!(route_of(&by_password(reserved(), Some(true))), Some(route()));
-    // A snapshot was restored from before, or somebody turned it off by hand.
+    // A snapshot was restored from before, or someone turned it off by hand.
     assert_eq!(route_of(&by_password(open(), Some(false))), None);
     assert_eq!(decided(&by_password(reserved(), Some(false))), Step::Act(Action::EnableAuth));
-    // What is not told neither opens nor closes.
+    // What is not reported neither opens nor closes.
     assert!(matches!(decided(&by_password(reserved(), None)), Step::Wait { .. }));
     assert!(matches!(decided(&by_password(open(), None)), Step::Wait { .. }));
 }
 
 #[test]
-fn without_tls_nobody_shows_a_certificate_and_none_is_waited_for() {
+fn without_tls_no_one_presents_a_certificate_and_none_is_waited_for() {
     let mut world = by_password(reserved(), Some(true));
     world.0.spec.security.https = false;
     run_as_wanted(&mut world);
-    world.2.members[1].shows = OnDisk::OtherKeys;
+    world.2.members[1].presents = OnDisk::OtherKeys;
     assert_eq!(route_of(&world), Some(route()));
 }
 

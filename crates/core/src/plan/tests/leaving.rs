@@ -46,7 +46,7 @@ fn the_second_of_two_voters_has_no_clients_left_when_it_is_removed() {
 }
 
 #[test]
-fn where_nobody_is_connected_to_the_second_of_two_voters_it_is_not_restarted() {
+fn where_no_one_is_connected_to_the_second_of_two_voters_it_is_not_restarted() {
     let mut world = shrinking(0);
     pass_to(&mut world, &[0], &[]);
     assert_eq!(decided(&world), Step::Act(Action::RemoveFromCluster { ordinal: 2, id: 2 }));

@@ -26,12 +26,12 @@ enum Kind {
     /// The same, and its pause goes on.
     Later,
     /// Runs and does not answer.
-    Silent,
+    Unresponsive,
     /// Answers, and knows of that many writes.
     Left(u64),
 }
 
-const ALL: [Kind; 6] = [Kind::Lost, Kind::Dead, Kind::Later, Kind::Silent, Kind::Left(7), Kind::Left(8)];
+const ALL: [Kind; 6] = [Kind::Lost, Kind::Dead, Kind::Later, Kind::Unresponsive, Kind::Left(7), Kind::Left(8)];
 
 /// How far a recovery is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
@@ -84,7 +84,7 @@ impl State {
             listed: true,
             voters: self.kinds.len(),
             lost: Vec::new(),
-            silent: Vec::new(),
+            unresponsive: Vec::new(),
             survivors: (0..)
                 .zip(&self.kinds)
                 .filter(|(_, k)| matches!(k, Kind::Left(_)))
@@ -131,7 +131,7 @@ impl State {
                 process: match kind {
                     Kind::Lost | Kind::Dead => exited(1),
                     Kind::Later => exited(9),
-                    Kind::Silent | Kind::Left(_) => Process::Running,
+                    Kind::Unresponsive | Kind::Left(_) => Process::Running,
                 },
                 footprint: true,
                 data: Presence::known(*kind != Kind::Lost),
@@ -177,8 +177,8 @@ impl State {
             }
             Step::Act(Action::BeginRecovery { from }) => {
                 assert!(self.under.is_none() && (self.asked || (self.automatic && self.is_final())), "{self:?}");
-                let silent = self.kinds.iter().any(|kind| matches!(kind, Kind::Silent | Kind::Later));
-                let timeout = if silent { recovery::TIMEOUT } else { recovery::GRACE };
+                let unresponsive = self.kinds.iter().any(|kind| matches!(kind, Kind::Unresponsive | Kind::Later));
+                let timeout = if unresponsive { recovery::TIMEOUT } else { recovery::GRACE };
                 assert!(self.lasted >= timeout.as_secs(), "others are waited for: {self:?}");
                 let most = self.kinds.iter().filter_map(|kind| if let Kind::Left(n) = kind { Some(*n) } else { None });
                 assert_eq!(most.max(), Some(from.index), "the one that knows of most: {self:?}");
@@ -228,11 +228,11 @@ impl State {
                 // Time passes: a member that was starting answers, or never will; pauses end.
                 if let Some(under) = &mut next.under
                     && under.forced
-                    && matches!(kind(under.ordinal), Kind::Silent | Kind::Left(_))
+                    && matches!(kind(under.ordinal), Kind::Unresponsive | Kind::Left(_))
                 {
                     under.serves = true;
                 } else if let Some(at) = next.kinds.iter().position(|kind| *kind == Kind::Later) {
-                    next.kinds[at] = Kind::Silent;
+                    next.kinds[at] = Kind::Unresponsive;
                 } else if self.lasted < 20 {
                     next.lasted = 20;
                 } else {
@@ -328,7 +328,7 @@ fn decided(state: &State) -> Step {
 }
 
 #[test]
-fn two_of_three_that_are_lost_for_good_are_given_up_by_themselves_only_where_that_is_set() {
+fn two_of_three_that_are_lost_for_good_are_abandoned_by_themselves_only_where_that_is_set() {
     let state = loss(&[Kind::Lost, Kind::Left(7), Kind::Lost]);
     assert!(matches!(decided(&state), Step::Act(Action::BeginRecovery { from }) if from.ordinal == 1));
     let manual = State { automatic: false, ..state };
@@ -338,13 +338,13 @@ fn two_of_three_that_are_lost_for_good_are_given_up_by_themselves_only_where_tha
 }
 
 #[test]
-fn members_that_are_only_away_are_never_given_up_by_themselves() {
-    let state = loss(&[Kind::Silent, Kind::Left(7), Kind::Silent]);
+fn members_that_are_only_away_are_never_abandoned_by_themselves() {
+    let state = loss(&[Kind::Unresponsive, Kind::Left(7), Kind::Unresponsive]);
     assert!(matches!(decided(&state), Step::Wait { .. }), "{:?}", decided(&state));
 }
 
 #[test]
-fn nobody_is_given_up_while_a_survivor_knows_of_a_leader() {
+fn no_member_is_abandoned_while_a_survivor_knows_of_a_leader() {
     let state = loss(&[Kind::Lost, Kind::Left(7), Kind::Lost]);
     let (instance, status, mut observed) = state.build();
     observed.survivor_states[0].led = true;
@@ -371,7 +371,7 @@ fn where_the_chosen_member_loses_its_data_before_it_is_forced_another_is_chosen(
 /// Seed 79610: of three on record one was a voter yet, and did not give the list of voters for a moment.
 /// Seed 98810: a machine was away for long, and the cluster's list counted a voter that was none.
 #[test]
-fn a_survivor_that_has_just_come_back_is_given_time_however_long_nobody_served() {
+fn a_survivor_that_has_just_come_back_is_given_time_however_long_no_member_served() {
     let (instance, mut status, observed) = loss(&[Kind::Left(7), Kind::Left(7), Kind::Lost, Kind::Lost]).build();
     assert!(matches!(
         loss(&[]).given().plan(&instance, &status, &observed, at(NOW)),
@@ -383,7 +383,7 @@ fn a_survivor_that_has_just_come_back_is_given_time_however_long_nobody_served()
 }
 
 #[test]
-fn nobody_is_given_up_by_itself_before_a_survivor_tells_who_votes() {
+fn no_member_is_abandoned_by_itself_before_a_survivor_reports_who_votes() {
     let state = loss(&[Kind::Left(7), Kind::Lost, Kind::Lost]);
     let (instance, status, mut observed) = state.build();
     observed.survivor_states[0].peers.clear();

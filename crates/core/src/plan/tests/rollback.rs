@@ -1,4 +1,4 @@
-//! Upgrades that cannot be: when they are given up, and which way is back.
+//! Upgrades that cannot be: when they are abandoned, and which way is back.
 
 use super::{
     super::{Action, Step, rollback::MOST_QUICK_ENDS, unresponsive},
@@ -65,15 +65,15 @@ fn a_member_that_keeps_ending_with_the_new_version_ends_the_upgrade_and_not_befo
 
 #[test]
 fn so_does_one_that_runs_with_it_and_does_not_serve_for_a_minute() {
-    let silent = |seconds: i64| {
+    let unresponsive = |seconds: i64| {
         let mut world = upgrading(3, PATCH, 0, 0);
         world.2.members[0].process = Process::Running;
         world.2.members[0].health = Health::NotServing("no answer".to_owned());
         world.1.members[0].unresponsive_since = Some(at(NOW - seconds));
         world
     };
-    assert!(matches!(decided(&silent(unresponsive::TIMEOUT.as_secs() - 1)), Step::Wait { .. }));
-    assert_eq!(decided(&silent(unresponsive::TIMEOUT.as_secs())), abandoned(0, Some(OLD)));
+    assert!(matches!(decided(&unresponsive(unresponsive::TIMEOUT.as_secs() - 1)), Step::Wait { .. }));
+    assert_eq!(decided(&unresponsive(unresponsive::TIMEOUT.as_secs())), abandoned(0, Some(OLD)));
 }
 
 #[test]
@@ -97,7 +97,7 @@ fn from_the_next_minor_version_the_way_is_back_while_another_serves_with_the_for
 
 // The simulation's seed 30301: such a member was started again and again for ever.
 #[test]
-fn who_has_no_way_back_and_ends_over_its_files_is_quarantined_once_the_upgrade_was_given_up() {
+fn a_member_that_has_no_way_back_and_ends_over_its_files_is_quarantined_once_the_upgrade_was_abandoned() {
     let mut world = upgrading(3, MINOR, 2, MOST_QUICK_ENDS);
     world.2.members[2].bad_data = Some("found data inconsistency with peers".to_owned());
     assert_eq!(decided(&world), abandoned(2, None));
@@ -112,7 +112,7 @@ fn who_has_no_way_back_and_ends_over_its_files_is_quarantined_once_the_upgrade_w
 }
 
 #[test]
-fn what_was_given_up_rests_with_everyone_back_on_the_former_version() {
+fn what_was_abandoned_rests_with_everyone_back_on_the_former_version() {
     let mut world = upgrading(3, PATCH, 1, MOST_QUICK_ENDS);
     abandon(&mut world, 1);
     world.2.members[1].process = Process::Exited { at: at(0), quick_exits: 0 };

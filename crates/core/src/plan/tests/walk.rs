@@ -9,9 +9,9 @@ use super::{
 };
 use crate::{Instance, Status, action::Action, observed::Observed};
 
-/// The most turns that any state takes. With five members: three to be ready, a wait, a latch, one for each
+/// The most reconciliations that any state takes. With five members: three to be ready, a wait, a latch, one for each
 /// restart, a wait, and three for the endpoint as members come back.
-const MOST_TURNS: u32 = 20;
+const MOST_STEPS: u32 = 20;
 
 /// Walks states of one size, each once.
 pub struct Walker {
@@ -20,7 +20,7 @@ pub struct Walker {
     scratch: (Instance, Status, Observed),
 }
 
-/// What a turn leads to.
+/// What a reconciliation leads to.
 enum Next {
     State(State),
     End,
@@ -40,25 +40,25 @@ impl Walker {
     pub fn arrives(&mut self, start: State) {
         let mut path = Vec::new();
         let mut state = start;
-        let mut turns = loop {
-            if let Some(turns) = self.known.get(&state.key()) {
-                break *turns;
+        let mut steps = loop {
+            if let Some(steps) = self.known.get(&state.key()) {
+                break *steps;
             }
-            assert!(path.len() < MOST_TURNS as usize, "no end in sight from {start:?}: now {state:?}");
+            assert!(path.len() < MOST_STEPS as usize, "no end in sight from {start:?}: now {state:?}");
             path.push(state);
-            match self.turn(&state) {
+            match self.reconcile(&state) {
                 Next::State(next) => state = next,
                 Next::End => break 0,
             }
         };
         for state in path.into_iter().rev() {
-            turns += 1;
-            assert!(turns <= MOST_TURNS, "{turns} turns from {state:?}");
-            self.known.insert(state.key(), turns);
+            steps += 1;
+            assert!(steps <= MOST_STEPS, "{steps} turns from {state:?}");
+            self.known.insert(state.key(), steps);
         }
     }
 
-    fn turn(&mut self, state: &State) -> Next {
+    fn reconcile(&mut self, state: &State) -> Next {
         state.update(&mut self.scratch);
         let (instance, status, observed) = &self.scratch;
         let plan = plan(instance, status, observed, NOW);

@@ -145,8 +145,8 @@ impl Handler<AssumeRoleWithWebIdentity> for Service {
             "a login elsewhere takes on a role"
         );
         let role = Role { account: account.to_owned(), id: role.id };
-        let nobody = Context { secret_id: "".into(), ..context.clone() };
-        let (credentials, expires) = self.session(&nobody, request.role_session_name, Some(role), None, seconds);
+        let anonymous = Context { secret_id: "".into(), ..context.clone() };
+        let (credentials, expires) = self.session(&anonymous, request.role_session_name, Some(role), None, seconds);
         Ok(AssumeRoleWithWebIdentityResponse {
             expired_time: u64::try_from(expires.as_second()).unwrap_or_default(),
             expiration: expires.strftime(TIME).to_string(),

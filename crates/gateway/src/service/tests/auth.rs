@@ -118,7 +118,7 @@ async fn false_changes_nothing_where_auth_is_off_or_unknown_and_is_refused_where
         *bench.clusters.auth.lock().unwrap() = off;
         bench.set(&id, Some(false), None).await.unwrap();
     }
-    // Turned on by hand, of which the service was never told.
+    // Turned on by hand, of which the service never learned.
     *bench.clusters.auth.lock().unwrap() = Some(true);
     let text = refusal(bench.ask::<ModifyEtcdAttribute>(auth(&id, Some(false), None)).await, Code::OperationDenied);
     assert!(text.contains("DisableEtcdAuth") && text.contains(id.as_str()), "{text}");

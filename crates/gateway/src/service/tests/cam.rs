@@ -126,8 +126,8 @@ async fn what_cannot_be_is_refused_with_what_to_do() {
     assert!(refusal(bench.ask::<AddUser>(again).await, Code::ResourceInUse).contains("`ci`"));
     let preset = DeletePolicyRequest { policy_id: vec![READER] };
     assert!(refusal(bench.ask::<DeletePolicy>(preset).await, Code::OperationDenied).contains("preset"));
-    let nobody = AttachUserPolicyRequest { policy_id: READER, attach_uin: 7 };
-    refusal(bench.ask::<AttachUserPolicy>(nobody).await, Code::ResourceNotFound);
+    let unknown = AttachUserPolicyRequest { policy_id: READER, attach_uin: 7 };
+    refusal(bench.ask::<AttachUserPolicy>(unknown).await, Code::ResourceNotFound);
     let nothing = AttachUserPolicyRequest { policy_id: 7, attach_uin: ci.uin };
     refusal(bench.ask::<AttachUserPolicy>(nothing).await, Code::ResourceNotFound);
     let third = || bench.ask::<CreateAccessKey>(CreateAccessKeyRequest { target_uin: Some(ci.uin) });
@@ -241,7 +241,7 @@ async fn a_role_is_taken_on_by_whom_it_trusts_and_may_do_what_its_policies_say()
 }
 
 #[tokio::test]
-async fn everyone_is_told_who_it_is() {
+async fn every_caller_learns_its_identity() {
     let bench = Bench::new().await;
     let context = Context { user: "100000000011".into(), ..context() };
     let answer = bench.ask_as::<GetCallerIdentity>(&context, GetCallerIdentityRequest {}).await.unwrap();

@@ -1,4 +1,4 @@
-//! Changes that are taken back.
+//! Changes that are reverted.
 
 use cetcd_api::{
     Code,
@@ -80,7 +80,7 @@ async fn enable_auth(bench: &Bench, id: &InstanceId, password: &str) -> String {
 }
 
 #[tokio::test]
-async fn a_password_that_the_cluster_refuses_is_taken_back_however_many_were_tried() {
+async fn a_password_that_the_cluster_refuses_is_reverted_however_many_were_tried() {
     let (bench, id) = settled().await;
     for password in ["wrong-wrong", "wrong-again"] {
         let task = enable_auth(&bench, &id, password).await;
@@ -94,7 +94,7 @@ async fn a_password_that_the_cluster_refuses_is_taken_back_however_many_were_tri
 }
 
 #[tokio::test]
-async fn authentication_that_was_changed_already_is_not_called_taken_back() {
+async fn authentication_that_was_changed_already_is_not_called_reverted() {
     let (bench, id) = settled().await;
     let task = enable_auth(&bench, &id, "hunter2-hunter2").await;
     let auth_settled_for = bench.instance(&id).await.generation;
@@ -104,7 +104,7 @@ async fn authentication_that_was_changed_already_is_not_called_taken_back() {
 }
 
 #[tokio::test]
-async fn an_upgrade_that_follows_one_that_was_given_up_goes_back_to_what_runs() {
+async fn an_upgrade_that_follows_one_that_was_abandoned_goes_back_to_what_runs() {
     let (bench, id) = settled().await;
     let mut instance = bench.instance(&id).await;
     let runs = EtcdVersion::new(3, 4, 23);
@@ -129,7 +129,7 @@ async fn an_upgrade_that_follows_one_that_was_given_up_goes_back_to_what_runs() 
 }
 
 #[tokio::test]
-async fn who_watched_an_instance_and_is_gone_does_not_come_back_with_a_change_that_is_cancelled() {
+async fn a_prometheus_that_watched_an_instance_and_is_gone_does_not_come_back_with_a_change_that_is_cancelled() {
     let (bench, id) = settled().await;
     let mut instance = bench.instance(&id).await;
     instance.spec.monitor = Some(MonitorSettings { prometheus: Some("prom-a1b2c3d4".to_owned()) });

@@ -156,7 +156,7 @@ async fn only_what_was_issued_for_a_program_can_be_revoked() {
 }
 
 #[tokio::test]
-async fn members_that_cannot_refuse_a_single_certificate_are_told_of() {
+async fn members_that_cannot_refuse_a_single_certificate_are_reported() {
     let bench = Bench::new().await;
     let (id, _) = certified(&bench).await;
     let serial = issued(&bench, &id, None).await.serial_number;

@@ -46,7 +46,7 @@ async fn users_come_with_their_roles_and_roles_with_what_they_allow() {
 }
 
 #[tokio::test]
-async fn a_new_user_without_a_password_has_one_that_is_told_to_no_one() {
+async fn a_new_user_without_a_password_has_one_that_is_shown_to_no_one() {
     let (bench, id) = settled().await;
     for _ in 0..2 {
         bench.ask::<SetEtcdUser>(user(&id, "app", &["app"])).await.unwrap();

@@ -41,7 +41,7 @@ async fn eventful() -> (Bench, InstanceId) {
 }
 
 #[tokio::test]
-async fn events_come_newest_first_whoever_told_them() {
+async fn events_come_newest_first_whoever_reported_them() {
     let (bench, id) = eventful().await;
     let answer = described(&bench, &id, DescribeEtcdEventsRequest::default()).await;
     let events = answer.events.unwrap();
@@ -87,7 +87,7 @@ async fn messages_are_in_the_language_of_the_request() {
 }
 
 #[tokio::test]
-async fn events_of_somebody_elses_instance_are_not_told() {
+async fn events_of_another_accounts_instance_are_not_reported() {
     let (bench, id) = eventful().await;
     for other in [stranger(), elsewhere()] {
         let request = DescribeEtcdEventsRequest { instance_id: id.to_string(), ..Default::default() };

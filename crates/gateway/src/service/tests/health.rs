@@ -15,7 +15,7 @@ fn about(id: &cetcd_core::InstanceId) -> DescribeEtcdHealthRequest {
 }
 
 #[tokio::test]
-async fn nothing_is_healthy_before_it_was_looked_at() {
+async fn nothing_is_healthy_before_it_was_observed() {
     let bench = Bench::new().await;
     let id = bench.made().await;
     let answer = bench.ask::<DescribeEtcdHealth>(about(&id)).await.unwrap();
@@ -48,7 +48,7 @@ async fn what_does_not_hold_comes_with_its_reason_and_with_what_to_do() {
 }
 
 #[tokio::test]
-async fn the_worst_of_each_instance_is_told_in_the_request_s_language() {
+async fn the_worst_of_each_instance_is_reported_in_the_request_s_language() {
     let bench = Bench::new().await;
     let (well, unwell) = (bench.made().await, bench.made().await);
     let mut status = running(3);
@@ -69,7 +69,7 @@ async fn the_worst_of_each_instance_is_told_in_the_request_s_language() {
 }
 
 #[tokio::test]
-async fn the_health_of_somebody_elses_instance_is_not_told() {
+async fn the_health_of_another_accounts_instance_is_not_reported() {
     let bench = Bench::new().await;
     let id = bench.made().await;
     for other in [stranger(), elsewhere()] {

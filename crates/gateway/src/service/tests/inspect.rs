@@ -110,7 +110,7 @@ fn keys_of(id: &InstanceId) -> DescribeEtcdKeysRequest {
 }
 
 #[tokio::test]
-async fn members_tell_their_roles_and_how_far_they_are_behind_and_who_is_silent_is_listed_all_the_same() {
+async fn members_report_their_roles_and_how_far_they_are_behind_and_an_unresponsive_one_is_listed_all_the_same() {
     let (bench, id) = with_members(4).await;
     *bench.clusters.applied.lock().unwrap() = vec![Some(20), Some(15), Some(20), None];
     let request = DescribeEtcdMembersRequest { instance_id: id.to_string() };
@@ -174,7 +174,7 @@ async fn keys_are_refused_where_that_is_off_in_bad_form_or_where_no_member_answe
 }
 
 #[tokio::test]
-async fn the_steps_of_any_task_are_told_to_whom_it_belongs() {
+async fn the_steps_of_any_task_are_reported_to_whom_it_belongs() {
     let (bench, id) = with_members(1).await;
     let request = || DescribeEtcdTaskStepsRequest { task_id: bench.task(&id).id.clone() };
     let steps = bench.ask::<DescribeEtcdTaskSteps>(request()).await.unwrap().steps.unwrap();

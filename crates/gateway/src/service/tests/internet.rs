@@ -67,7 +67,7 @@ impl Bench {
 }
 
 #[tokio::test]
-async fn opening_is_a_wish_with_a_task_and_each_network_counts_once() {
+async fn opening_is_desired_state_with_a_task_and_each_network_counts_once() {
     let (bench, id) = made(1).await;
     bench.enable(&id, &["2001:db8::/32", "10.1.2.3", "10.0.0.0/8", "10.1.2.3/32"]).await.unwrap();
     assert_eq!(bench.networks(&id), ["10.0.0.0/8", "10.1.2.3/32", "2001:db8::/32"]);
@@ -174,7 +174,7 @@ async fn closing_takes_the_place_of_an_opening_that_fails_and_of_nothing_else() 
 }
 
 #[tokio::test]
-async fn how_to_reach_it_is_told_from_the_wish_to_the_end() {
+async fn how_to_reach_it_is_distinguished_from_the_request_to_the_end() {
     let (bench, id) = made(1).await;
     let shown = bench.internet(&id).await;
     assert_eq!((shown.enabled, shown.open, shown.endpoint, shown.allowed_networks), (false, false, None, None));

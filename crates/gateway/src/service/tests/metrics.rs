@@ -27,7 +27,7 @@ async fn watched(bench: &Bench, seconds: &[i64]) -> InstanceId {
     for second in seconds {
         bench.clock.0.store(*second, Ordering::Relaxed);
         *bench.metrics.lock().unwrap() = Ok(format!("etcd_mvcc_db_total_size_in_bytes {second}\n"));
-        bench.service.monitor.turn().await;
+        bench.service.monitor.scrape_all().await;
     }
     id
 }
@@ -64,7 +64,7 @@ async fn all_metrics_are_answered_unless_some_are_named_and_unknown_ones_are_ref
 }
 
 #[tokio::test]
-async fn the_metrics_of_somebody_elses_instance_are_not_told() {
+async fn the_metrics_of_another_accounts_instance_are_not_reported() {
     let bench = Bench::new().await;
     let id = watched(&bench, &[10]).await;
     for other in [stranger(), elsewhere()] {
@@ -83,7 +83,7 @@ async fn members_whose_metrics_cannot_be_read_for_a_minute_are_a_matter_of_healt
     assert!(health().await.healthy);
     *bench.metrics.lock().unwrap() = Err("refused".to_owned());
     bench.clock.0.store(90, Ordering::Relaxed);
-    bench.service.monitor.turn().await;
+    bench.service.monitor.scrape_all().await;
     let answer = health().await;
     assert!(!answer.healthy);
     let bad: Vec<_> = answer.conditions.unwrap().into_iter().filter(|condition| !condition.holds).collect();

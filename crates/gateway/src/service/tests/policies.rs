@@ -142,7 +142,7 @@ async fn what_a_policy_keeps_by_age_is_changed_by_itself() {
     };
     bench.ask::<ModifyEtcdSnapshotRetention>(request).await.unwrap();
     let policy = stored(&bench, &id, "p").await;
-    assert_eq!((policy.tiers, policy.drill_every), (Tiers { daily: 7, ..Tiers::default() }, 0));
+    assert_eq!((policy.tiers, policy.test_every), (Tiers { daily: 7, ..Tiers::default() }, 0));
     assert_eq!(policy.settings.max_count, 5);
 }
 
@@ -160,7 +160,7 @@ async fn a_policy_that_is_deleted_goes_with_its_password_and_only_once() {
 }
 
 #[tokio::test]
-async fn what_is_not_there_cannot_be_changed_and_what_somebody_else_has_is_not_there() {
+async fn what_is_not_there_cannot_be_changed_and_what_another_account_has_is_not_there() {
     let bench = Bench::new().await;
     let id = bench.made().await;
     let wanted = || modification(&id, "none", settings(600, 1));

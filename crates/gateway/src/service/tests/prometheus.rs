@@ -216,7 +216,7 @@ async fn one_that_is_unknown_dead_new_going_or_another_accounts_is_refused_by_it
 }
 
 #[tokio::test]
-async fn one_that_runs_elsewhere_is_attached_by_anybody_and_deleted_by_nobody() {
+async fn one_that_runs_elsewhere_is_attached_by_anybody_and_deleted_by_no_one() {
     let external = BTreeMap::from([(prom(OURS), "http://127.0.0.1:9090".to_owned())]);
     let bench = Bench::with(Limits::default(), PrometheusCatalogue { external, ..Default::default() }).await;
     let id = bench.made().await;
@@ -252,7 +252,7 @@ async fn one_that_watches_an_instance_is_not_deleted_and_one_that_watches_none_i
 }
 
 #[tokio::test]
-async fn its_password_is_told_to_its_owner_alone() {
+async fn its_password_is_shown_to_its_owner_alone() {
     let bench = Bench::new().await;
     bench.serving_prometheus(OURS).await;
     let request = || DescribeEtcdPrometheusAccessRequest { prometheus_id: OURS.to_owned() };
@@ -266,7 +266,7 @@ async fn its_password_is_told_to_its_owner_alone() {
 }
 
 #[tokio::test]
-async fn health_tells_of_a_prometheus_that_died() {
+async fn health_reports_a_prometheus_that_died() {
     let (bench, id) = settled().await;
     bench.serving_prometheus(OURS).await;
     bench.watch(&id, existing(OURS)).await.unwrap();
@@ -285,7 +285,7 @@ async fn health_tells_of_a_prometheus_that_died() {
 }
 
 #[tokio::test]
-async fn a_prometheus_is_told_the_members_of_what_it_watches_and_of_nothing_else() {
+async fn a_prometheus_learns_the_members_of_what_it_watches_and_of_nothing_else() {
     let (bench, id) = settled().await;
     let unwatched = bench.made().await;
     for prometheus in [OURS, OTHER] {

@@ -33,7 +33,7 @@ async fn without_quorum(survivors: Vec<Survivor>) -> (Bench, InstanceId) {
         listed: true,
         voters: 3,
         lost,
-        silent: Vec::new(),
+        unresponsive: Vec::new(),
         survivors,
         misplaced: Vec::new(),
         strangers: 0,
@@ -44,7 +44,7 @@ async fn without_quorum(survivors: Vec<Survivor>) -> (Bench, InstanceId) {
 }
 
 #[tokio::test]
-async fn a_dry_run_tells_who_is_left_and_changes_nothing() {
+async fn a_dry_run_reports_who_is_left_and_changes_nothing() {
     let (bench, id) = without_quorum(vec![survivor(0, 7), survivor(1, 9)]).await;
     let before = bench.everything().await;
     let answer = bench.ask::<RecoverEtcdInstance>(recover(&id, true)).await.unwrap();
@@ -89,7 +89,7 @@ async fn between_two_leaders_nothing_is_recovered() {
 }
 
 #[tokio::test]
-async fn somebody_elses_instance_is_not_recovered() {
+async fn another_accounts_instance_is_not_recovered() {
     let (bench, id) = without_quorum(vec![survivor(0, 7)]).await;
     for (other, dry_run) in [(stranger(), true), (elsewhere(), false)] {
         refusal(bench.ask_as::<RecoverEtcdInstance>(&other, recover(&id, dry_run)).await, Code::ResourceNotFound);

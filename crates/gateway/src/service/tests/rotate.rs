@@ -22,7 +22,7 @@ fn overlapping() -> Rotation {
 }
 
 #[tokio::test]
-async fn a_rotation_is_a_wish_with_a_task_and_the_services_overlap_unless_the_request_has_one() {
+async fn a_rotation_is_desired_state_with_a_task_and_the_services_overlap_unless_the_request_has_one() {
     for (asked, kept) in [(None, 3600), (Some(0), 0), (Some(60), 60)] {
         let bench = Bench::new().await;
         let id = settled(&bench, Rotation::default()).await;
@@ -46,7 +46,7 @@ async fn another_rotation_is_denied_until_the_overlap_of_the_last_one_is_over() 
 }
 
 #[tokio::test]
-async fn an_overlap_is_ended_by_a_wish_with_a_task_and_one_that_is_not_is_no_change() {
+async fn an_overlap_is_ended_by_desired_state_with_a_task_and_one_that_is_not_is_no_change() {
     let ends = |id: &InstanceId| RotateEtcdCredentialsRequest { end_overlap: Some(true), ..request(id) };
     let bench = Bench::new().await;
     let id = settled(&bench, overlapping()).await;

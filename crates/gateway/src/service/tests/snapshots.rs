@@ -10,7 +10,7 @@ use cetcd_api::{
     structures::EtcdRestoreTarget,
 };
 use cetcd_core::{
-    backup::{Contents, Drill, Policy, Snapshot, SnapshotState},
+    backup::{Contents, Policy, RestoreTestReport, Snapshot, SnapshotState},
     instance::{BackupSettings, Restore},
     task::{TaskKind, TaskState},
 };
@@ -87,7 +87,7 @@ async fn one_that_is_not_there_yet_is_not_listed() {
 }
 
 #[tokio::test]
-async fn the_same_name_again_exists_already_unless_it_was_given_up() {
+async fn the_same_name_again_exists_already_unless_it_was_abandoned() {
     let bench = Bench::new().await;
     let id = made(&bench).await;
     bench.ask::<CreateEtcdSnapshot>(creation_of(&id, "s")).await.unwrap();
@@ -188,7 +188,7 @@ async fn backups(bench: &Bench, id: &InstanceId) -> DescribeEtcdBackupsResponse 
 }
 
 #[tokio::test]
-async fn what_moves_is_told_with_how_far_it_is() {
+async fn what_moves_is_reported_with_how_far_it_is() {
     let bench = Bench::new().await;
     let id = made(&bench).await;
     bench.ask::<CreateEtcdSnapshot>(creation_of(&id, "s")).await.unwrap();
@@ -202,7 +202,7 @@ async fn what_moves_is_told_with_how_far_it_is() {
 }
 
 #[tokio::test]
-async fn a_restore_tells_how_far_its_snapshot_is_brought() {
+async fn a_restore_reports_how_far_its_snapshot_is_brought() {
     let bench = Bench::new().await;
     let id = made(&bench).await;
     taken(&bench, &id, "s").await;
@@ -219,16 +219,16 @@ async fn a_restore_tells_how_far_its_snapshot_is_brought() {
 }
 
 #[tokio::test]
-async fn a_snapshot_is_proved_anew_when_that_is_asked_for() {
+async fn a_snapshot_is_verified_anew_when_that_is_asked_for() {
     let bench = Bench::new().await;
     let id = made(&bench).await;
     let mut snapshot = taken(&bench, &id, "s").await;
-    snapshot.drill = Some(Drill { at: at(3), passed: false, message: "hash".to_owned(), millis: 1 });
+    snapshot.restore_test = Some(RestoreTestReport { at: at(3), passed: false, message: "hash".to_owned(), millis: 1 });
     bench.write(Txn::new().then(records::put_snapshot(&snapshot))).await;
     let request = |name: &str| VerifyEtcdSnapshotRequest { instance_id: id.to_string(), snapshot_name: name.into() };
     bench.ask::<VerifyEtcdSnapshot>(request("s")).await.unwrap();
     let asked = recorded(&bench, &id, "s").await;
-    assert_eq!((asked.drill, asked.drill_wanted), (None, true));
+    assert_eq!((asked.restore_test, asked.test_wanted), (None, true));
     bench.ask::<CreateEtcdSnapshot>(creation_of(&id, "open")).await.unwrap();
     refusal(bench.ask::<VerifyEtcdSnapshot>(request("open")).await, Code::OperationDenied);
 }
@@ -299,7 +299,7 @@ async fn what_is_shared_is_of_its_region_and_must_be_there() {
 }
 
 #[tokio::test]
-async fn a_backup_that_is_overdue_or_does_not_restore_is_told_with_the_health() {
+async fn a_backup_that_is_overdue_or_does_not_restore_is_reported_with_the_health() {
     let bench = Bench::new().await;
     let id = made(&bench).await;
     let policy = Policy::new("p".to_owned(), BackupSettings::default(), at(0));
@@ -313,7 +313,7 @@ async fn a_backup_that_is_overdue_or_does_not_restore_is_told_with_the_health() 
     };
     assert_eq!(health(60).await, (true, true));
     assert_eq!(health(10_000).await, (false, true));
-    snapshot.drill = Some(Drill { at: at(3), passed: false, message: "hash".to_owned(), millis: 1 });
+    snapshot.restore_test = Some(RestoreTestReport { at: at(3), passed: false, message: "hash".to_owned(), millis: 1 });
     bench.write(Txn::new().then(records::put_snapshot(&snapshot))).await;
     assert!(!health(60).await.1);
 }

@@ -25,7 +25,7 @@ async fn used(bench: &Bench, id: &InstanceId, account: &str) {
 }
 
 #[tokio::test]
-async fn usage_is_told_by_day_and_instance_with_its_sum_and_cost() {
+async fn usage_is_reported_by_day_and_instance_with_its_sum_and_cost() {
     let mut bench = Bench::new().await;
     bench.service.charging.prices.currency = "CNY".to_owned();
     bench.service.charging.prices.member = 0.5;

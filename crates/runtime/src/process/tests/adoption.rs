@@ -17,7 +17,7 @@ async fn the_next_runtime_adopts_what_the_first_started() {
 }
 
 #[tokio::test]
-async fn the_end_of_a_process_is_told_and_quick_ends_are_counted_over_restarts() {
+async fn the_end_of_a_process_is_reported_and_quick_ends_are_counted_over_restarts() {
     let mut fixture = Fixture::new(RUNS).await;
     for quick in 1..=2 {
         let mut changes = fixture.members.changes();
@@ -46,7 +46,7 @@ async fn quick_ends_are_counted_anew_once_a_member_is_started_with_something_els
 }
 
 #[tokio::test]
-async fn the_end_of_an_adopted_process_is_told() {
+async fn the_end_of_an_adopted_process_is_reported() {
     let mut fixture = Fixture::new(RUNS).await;
     fixture.ensure().await;
     fixture.reopen().await;
@@ -57,7 +57,7 @@ async fn the_end_of_an_adopted_process_is_told() {
 }
 
 #[tokio::test]
-async fn a_process_that_ended_while_nobody_watched_has_ended() {
+async fn a_process_that_ended_while_no_one_watched_has_ended() {
     let mut fixture = Fixture::new(RUNS).await;
     fixture.ensure().await;
     let pid = fixture.pid();

@@ -72,15 +72,15 @@ async fn an_endpoint_is_held_until_it_is_released_and_keeps_its_backends() {
     // Answers when all is at rest: within this time, or it is an error.
     fixture.endpoints().pause(&instance(), Duration::from_secs(1), None).await.unwrap();
     let route = || cetcd_endpoint::files::read_route(&endpoint_dir(&fixture.options.root), instance().as_str());
-    assert!(route().unwrap().unwrap().hold.is_some());
+    assert!(route().unwrap().unwrap().pause.is_some());
     fixture.endpoints().resume(&instance()).await.unwrap();
-    assert!(route().unwrap().unwrap().hold.is_none());
+    assert!(route().unwrap().unwrap().pause.is_none());
     let view = fixture.endpoints().observe(&instance()).await.unwrap().unwrap();
     assert_eq!(view, served(&spec));
 }
 
 #[tokio::test]
-async fn a_killed_endpoint_process_is_started_again_and_told() {
+async fn a_killed_endpoint_process_is_started_again_and_reported() {
     let fixture = Fixture::new(RUNS).await;
     let spec = endpoint_spec(&fixture, instance(), vec![backend(b'a')]).await;
     fixture.endpoints().ensure(&spec).await.unwrap();
@@ -97,7 +97,7 @@ async fn a_killed_endpoint_process_is_started_again_and_told() {
 
 #[cfg(target_os = "linux")]
 #[tokio::test]
-async fn an_endpoint_process_that_was_stopped_is_told_and_replaced() {
+async fn an_endpoint_process_that_was_stopped_is_reported_and_replaced() {
     let fixture = Fixture::new(RUNS).await;
     let spec = endpoint_spec(&fixture, instance(), vec![backend(b'a')]).await;
     fixture.endpoints().ensure(&spec).await.unwrap();

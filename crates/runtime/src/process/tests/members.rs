@@ -170,7 +170,7 @@ async fn a_program_that_is_not_there_is_named() {
 }
 
 #[tokio::test]
-async fn limits_that_cannot_be_enforced_are_told_only_where_they_were_asked_for() {
+async fn limits_that_cannot_be_enforced_are_reported_only_where_they_were_asked_for() {
     let fixture = Fixture::new(RUNS).await;
     fixture.ensure().await;
     assert_eq!(fixture.view().await.unlimited, None);
@@ -203,10 +203,10 @@ async fn a_running_member_is_given_other_certificates_and_goes_on() {
     "renewed".clone_into(&mut wanted.server.cert);
     "another CA".clone_into(&mut wanted.ca);
     let print = Fingerprint::of(&wanted);
-    let shows = async || fixture.view().await.shows.unwrap().compare(&print);
-    assert_eq!(shows().await, OnDisk::OtherCertificates);
+    let presents = async || fixture.view().await.presents.unwrap().compare(&print);
+    assert_eq!(presents().await, OnDisk::OtherCertificates);
     fixture.members.put_certificates(&instance(), 0, &wanted).await.unwrap();
-    assert_eq!(shows().await, OnDisk::Same);
+    assert_eq!(presents().await, OnDisk::Same);
     assert_eq!(fixture.pid(), pid);
     let ca = fs::read_to_string(member::paths(&fixture.member_dir()).ca).unwrap();
     assert_eq!(ca, spec().certificates.ca, "etcd reads the CA at its start only");

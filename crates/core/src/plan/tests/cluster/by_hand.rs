@@ -101,7 +101,7 @@ fn a_change_of_configuration_comes_to_a_member_that_keeps_ending_without_it() {
 #[test]
 fn a_member_that_runs_without_serving_is_not_waited_for_where_it_is_one_too_many() {
     let (instance, mut status, observed) =
-        state(&[Kind::Serving, Kind::Silent, Kind::Serving, Kind::Serving], 3).build();
+        state(&[Kind::Serving, Kind::Unresponsive, Kind::Serving, Kind::Serving], 3).build();
     let decided = |status: &crate::Status| plan(&instance, status, &observed, now());
     assert!(matches!(decided(&status), Step::Wait { .. }), "it may be starting");
     status.members[1].unresponsive_since = Some(now().checked_sub(jiff::SignedDuration::from_secs(30)).unwrap());

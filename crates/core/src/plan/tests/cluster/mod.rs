@@ -171,12 +171,13 @@ fn every_way_to_the_wanted_authentication() {
     let passwords = [(false, false), (true, false), (true, true)];
     let mut ways = Vec::new();
     for (wanted, on) in settings.into_iter().flat_map(|wanted| settings.map(|on| (wanted, on))) {
-        // Nobody wants it on without a password.
+        // No one wants it on without a password.
         let fit = passwords.into_iter().filter(|(given, _)| *given || wanted != Some(true));
         ways.extend(fit.map(|(given, applied)| Access { wanted, on, given, applied }));
     }
-    let mut kinds =
-        [Kind::Serving, Kind::Silent, Kind::Due, Kind::Wiped, Kind::LearnerServing, Kind::Gone].map(Cell::of).to_vec();
+    let mut kinds = [Kind::Serving, Kind::Unresponsive, Kind::Due, Kind::Wiped, Kind::LearnerServing, Kind::Gone]
+        .map(Cell::of)
+        .to_vec();
     kinds.extend([Config::Recorded, Config::Former].map(|config| Cell { config, ..Cell::WELL }));
     for length in 1..=3u8 {
         for cells in ordered(length.into(), &kinds) {
@@ -193,7 +194,7 @@ fn every_way_to_the_wanted_authentication() {
 #[test]
 fn every_way_out_of_a_lack_of_space() {
     let mut walker = Walker::new();
-    let kinds = [Kind::Serving, Kind::Silent, Kind::Due, Kind::Wiped].map(Cell::of);
+    let kinds = [Kind::Serving, Kind::Unresponsive, Kind::Due, Kind::Wiped].map(Cell::of);
     for length in 1..=3u8 {
         for cells in ordered(length.into(), &kinds) {
             for state in states(&cells, length) {

@@ -41,7 +41,7 @@ fn a_wait_ends_when_the_first_pause_does() {
 
 #[test]
 fn a_dead_endpoint_of_a_cluster_without_quorum_is_opened_again() {
-    let mut state = State::of(members(&[Kind::Silent; 3]), 3);
+    let mut state = State::of(members(&[Kind::Unresponsive; 3]), 3);
     state.endpoint_serving = false;
     state.backends = 0b111;
     let Step::Act(Action::ServeEndpoint { backends, .. }) = state.plan() else { panic!("{:?}", state.plan()) };
@@ -50,7 +50,7 @@ fn a_dead_endpoint_of_a_cluster_without_quorum_is_opened_again() {
 
 #[test]
 fn an_endpoint_never_passes_clients_to_another_cluster_even_where_nothing_else_answers() {
-    let state = State::of(members(&[Kind::Serving, Kind::Silent, Kind::Silent]), 3);
+    let state = State::of(members(&[Kind::Serving, Kind::Unresponsive, Kind::Unresponsive]), 3);
     let (instance, status, mut observed) = state.build();
     observed.membership = None;
     if let Health::Serving(serving) = &mut observed.members[0].health {
@@ -137,10 +137,10 @@ fn two_voters_that_cannot_spare_one_change_their_number_before_their_configurati
 
 #[test]
 fn a_learner_gets_its_vote_only_where_a_majority_with_it_serves() {
-    let kinds = [Kind::LearnerServing, Kind::Serving, Kind::Silent, Kind::Silent];
+    let kinds = [Kind::LearnerServing, Kind::Serving, Kind::Unresponsive, Kind::Unresponsive];
     let decision = decided(&kinds, |state| state.wanted = 4);
     assert!(matches!(decision, Step::Wait { .. }), "{decision:?}");
-    let kinds = [Kind::LearnerServing, Kind::Serving, Kind::Serving, Kind::Silent];
+    let kinds = [Kind::LearnerServing, Kind::Serving, Kind::Serving, Kind::Unresponsive];
     let decision = decided(&kinds, |state| state.wanted = 4);
     assert!(matches!(decision, Step::Act(Action::PromoteMember { ordinal: 0, .. })), "{decision:?}");
 }
@@ -182,7 +182,7 @@ fn an_alarm_stays_while_the_space_of_a_member_that_is_away_is_unknown() {
 
 #[test]
 fn a_founder_that_is_about_to_make_its_data_is_not_replaced() {
-    let state = State::of(members(&[Kind::Serving, Kind::Serving, Kind::Silent]), 3);
+    let state = State::of(members(&[Kind::Serving, Kind::Serving, Kind::Unresponsive]), 3);
     let (instance, status, mut observed) = state.build();
     observed.members[2].data = Presence::Absent;
     let decision = plan(&instance, &status, &observed, now());
@@ -190,7 +190,7 @@ fn a_founder_that_is_about_to_make_its_data_is_not_replaced() {
 }
 
 #[test]
-fn nobody_is_restarted_while_the_list_of_a_cluster_that_serves_could_not_be_read() {
+fn no_member_is_restarted_while_the_list_of_a_cluster_that_serves_could_not_be_read() {
     let state = State::of(members(&[Kind::Serving, Kind::Serving, Kind::Outcast]), 3);
     let (instance, status, mut observed) = state.build();
     observed.membership = None;
@@ -200,11 +200,11 @@ fn nobody_is_restarted_while_the_list_of_a_cluster_that_serves_could_not_be_read
 
 #[test]
 fn certificates_are_renewed_before_members_that_do_not_serve_are_looked_after() {
-    // All of them may be silent because what they show has ended.
-    for kind in [Kind::Silent, Kind::Due] {
+    // All of them may be unresponsive because what they show has ended.
+    for kind in [Kind::Unresponsive, Kind::Due] {
         assert_eq!(decided(&[kind; 3], |state| state.due = true), Step::Act(Action::IssueCredentials));
     }
-    let delivered = decided(&[Kind::Silent; 3], |state| (state.stale, state.backends) = (0b101, 0b111));
+    let delivered = decided(&[Kind::Unresponsive; 3], |state| (state.stale, state.backends) = (0b101, 0b111));
     assert_eq!(delivered, Step::Act(Action::DeliverCertificates { ordinals: vec![0, 2] }));
 }
 
@@ -219,7 +219,7 @@ fn with_access(access: Access) -> Step {
 }
 
 #[test]
-fn auth_that_somebody_turned_off_by_hand_is_turned_on_again_only_where_the_owner_asked_for_it() {
+fn auth_that_a_person_turned_off_by_hand_is_turned_on_again_only_where_the_owner_asked_for_it() {
     let off = Access { on: Some(false), ..Access::default() };
     assert_eq!(with_access(off), Step::Converged);
     let wanted = Access { wanted: Some(true), given: true, applied: true, ..off };
@@ -227,7 +227,7 @@ fn auth_that_somebody_turned_off_by_hand_is_turned_on_again_only_where_the_owner
 }
 
 #[test]
-fn auth_that_somebody_turned_on_by_hand_is_left_alone_unless_the_owner_wants_it_off() {
+fn auth_that_a_person_turned_on_by_hand_is_left_alone_unless_the_owner_wants_it_off() {
     let on = Access { on: Some(true), ..Access::default() };
     assert_eq!(with_access(on), Step::Converged);
     assert_eq!(with_access(Access { given: true, applied: true, ..on }), Step::Converged);
@@ -242,7 +242,7 @@ fn a_password_given_while_auth_is_off_waits_until_it_is_on() {
 }
 
 #[test]
-fn a_cluster_that_does_not_tell_whether_auth_is_on_is_asked_again() {
+fn a_cluster_that_does_not_report_whether_auth_is_on_is_asked_again() {
     let decision = with_access(Access { wanted: Some(true), given: true, ..Access::default() });
     assert!(matches!(decision, Step::Wait { .. }), "{decision:?}");
 }

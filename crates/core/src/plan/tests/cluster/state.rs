@@ -58,7 +58,7 @@ pub enum Kind {
     /// A voter that serves.
     Serving,
     /// A voter that runs and does not answer (yet).
-    Silent,
+    Unresponsive,
     /// A voter whose process ended.
     Due,
     /// The same; its pause goes on.
@@ -71,7 +71,7 @@ pub enum Kind {
 
 use Kind::{
     Added, Due, Gone, JoinDead, JoinDue, JoinLater, Joining, Later, LearnerDue, LearnerServing, LearnerStarting,
-    LearnerWiped, Littered, None as NoRecord, Outcast, OutcastLater, Silent, Wiped, WipedServing, Zombie,
+    LearnerWiped, Littered, None as NoRecord, Outcast, OutcastLater, Unresponsive, Wiped, WipedServing, Zombie,
 };
 
 impl Kind {
@@ -92,7 +92,7 @@ impl Kind {
         LearnerDue,
         LearnerWiped,
         Self::Serving,
-        Silent,
+        Unresponsive,
         Due,
         Later,
         Wiped,
@@ -116,7 +116,10 @@ impl Kind {
     }
 
     pub fn runs(self) -> bool {
-        matches!(self, Zombie | Joining | LearnerStarting | LearnerServing | Self::Serving | Silent | WipedServing)
+        matches!(
+            self,
+            Zombie | Joining | LearnerStarting | LearnerServing | Self::Serving | Unresponsive | WipedServing
+        )
     }
 
     pub fn data(self) -> bool {
@@ -133,7 +136,7 @@ impl Kind {
 
     /// A voter that takes part in decisions, whether or not it was seen to.
     pub fn votes(self) -> bool {
-        matches!(self, Self::Serving | WipedServing | Silent)
+        matches!(self, Self::Serving | WipedServing | Unresponsive)
     }
 }
 
@@ -503,7 +506,7 @@ impl State {
             footprint: !nothing,
             data: Presence::known(kind.data()),
             started_with: (!nothing).then_some(line),
-            shows: match self.stale & (1 << ordinal) {
+            presents: match self.stale & (1 << ordinal) {
                 0 => OnDisk::Same,
                 _ if self.rekeyed => OnDisk::OtherKeys,
                 _ => OnDisk::OtherCertificates,

@@ -9,8 +9,8 @@ use super::{
 };
 use crate::{Instance, Status, action::Action, certificates::Handover, observed::Observed, quorum::quorum};
 
-/// The most turns that any state takes. Six members that are replaced one by one, each in up to ten turns, and a roll.
-const MOST_TURNS: u32 = 120;
+/// The most reconciliations that any state takes. Six members that are replaced one by one, each in up to ten reconciliations, and a roll.
+const MOST_STEPS: u32 = 120;
 
 pub struct Walker {
     /// Turns from a state to its end.
@@ -41,29 +41,29 @@ impl Walker {
     pub fn arrives(&mut self, start: State) {
         let mut path: Vec<State> = Vec::new();
         let mut state = start;
-        let mut turns = loop {
-            if let Some(turns) = self.known.get(&state) {
-                break *turns;
+        let mut steps = loop {
+            if let Some(steps) = self.known.get(&state) {
+                break *steps;
             }
-            if path.len() > MOST_TURNS as usize {
+            if path.len() > MOST_STEPS as usize {
                 let tail: Vec<String> =
                     path.iter().rev().take(12).map(|s| format!("{:?} in {s:?}", s.plan())).collect();
                 panic!("no end in sight from {start:?}:\n{}", tail.join("\n"));
             }
             path.push(state);
-            match self.turn(&state) {
+            match self.reconcile(&state) {
                 Some(next) => state = next,
                 None => break 0,
             }
         };
         for state in path.into_iter().rev() {
-            turns += 1;
-            assert!(turns <= MOST_TURNS, "{turns} turns from {state:?}");
-            self.known.insert(state, turns);
+            steps += 1;
+            assert!(steps <= MOST_STEPS, "{steps} turns from {state:?}");
+            self.known.insert(state, steps);
         }
     }
 
-    fn turn(&mut self, state: &State) -> Option<State> {
+    fn reconcile(&mut self, state: &State) -> Option<State> {
         state.update(&mut self.scratch);
         let (instance, status, observed) = &self.scratch;
         let plan = state.given().plan(instance, status, observed, now());
@@ -101,7 +101,7 @@ pub fn ideal(mut state: State, action: &Action) -> State {
                     Kind::Outcast => Kind::OutcastLater,
                     Kind::JoinDead => Kind::Joining,
                     Kind::LearnerDue => Kind::LearnerStarting,
-                    _ => Kind::Silent,
+                    _ => Kind::Unresponsive,
                 };
                 started(cell);
                 state.stale &= !(1 << ordinal);
@@ -138,7 +138,7 @@ pub fn ideal(mut state: State, action: &Action) -> State {
         }
         Action::MoveClients { ordinal } => {
             let cell = &mut state.cells[*ordinal as usize];
-            cell.kind = Kind::Silent;
+            cell.kind = Kind::Unresponsive;
             started(cell);
             state.draining &= !(1 << ordinal);
             state.stale &= !(1 << ordinal);
@@ -211,7 +211,7 @@ pub fn settled(mut state: State) -> State {
     if !state.decides() {
         for cell in &mut state.cells {
             match cell.kind {
-                Kind::Serving | Kind::WipedServing => cell.kind = Kind::Silent,
+                Kind::Serving | Kind::WipedServing => cell.kind = Kind::Unresponsive,
                 Kind::LearnerServing => cell.kind = Kind::LearnerStarting,
                 _ => {}
             }
@@ -232,7 +232,7 @@ pub fn waited(mut state: State) -> State {
     }
     for cell in &mut state.cells {
         cell.kind = match cell.kind {
-            Kind::Silent if decides => Kind::Serving,
+            Kind::Unresponsive if decides => Kind::Serving,
             Kind::Joining | Kind::LearnerStarting if decides => Kind::LearnerServing,
             Kind::Later => Kind::Due,
             Kind::JoinLater => Kind::JoinDue,

@@ -1,0 +1,152 @@
+//! The folders of restore tests, and what a crash leaves in them.
+
+use std::{
+    fs::{self, DirBuilder, File},
+    io,
+    os::unix::fs::DirBuilderExt,
+    path::{Path, PathBuf},
+};
+
+use rustix::fs::FlockOperation;
+
+use crate::{Error, Result};
+
+/// The environment variable of a restore test's member: its folder.
+pub(super) const MARKER: &str = "CETCD_DRILL";
+const PREFIX: &str = "drill-";
+const LOCK: &str = "lock";
+
+/// The folder of a restore test that is under way. Its lock is held until it is removed.
+pub(super) struct Place {
+    path: PathBuf,
+    lock: Option<File>,
+}
+
+impl Place {
+    pub fn make(work_dir: &Path) -> Result<Self> {
+        let make = || {
+            DirBuilder::new().recursive(true).mode(0o700).create(work_dir)?;
+            // The marker of its processes has to be the same for every process that looks.
+            let work_dir = work_dir.canonicalize()?;
+            // Removed by name, after its processes.
+            let path = tempfile::Builder::new().prefix(PREFIX).tempdir_in(work_dir)?.keep();
+            let lock = File::create(path.join(LOCK))?;
+            rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive)?;
+            Ok(Self { path, lock: Some(lock) })
+        };
+        make().map_err(Error::io(format!("make a folder in {}", work_dir.display())))
+    }
+
+    pub fn path(&self) -> &Path {
+        &self.path
+    }
+
+    /// Ends what runs in it, and removes it. What cannot be removed now is removed with the leftovers.
+    pub async fn remove(mut self) {
+        let (path, lock) = (self.path.clone(), self.lock.take());
+        let clear = move || clear_locked(&path, lock);
+        if let Err(error) = tokio::task::spawn_blocking(clear).await {
+            tracing::warn!(path = %self.path.display(), %error, "the folder of a restore test stays for now");
+        }
+    }
+}
+
+/// A restore test that gives way is dropped in its middle. What it leaves is no small thing: it goes at once, and nothing waits
+/// for that.
+impl Drop for Place {
+    fn drop(&mut self) {
+        if let Some(lock) = self.lock.take() {
+            let path = self.path.clone();
+            let _ = std::thread::Builder::new()
+                .name("drill-clear".to_owned())
+                .spawn(move || clear_locked(&path, Some(lock)));
+        }
+    }
+}
+
+/// The lock is given back only then: no other process clears the same.
+fn clear_locked(path: &Path, lock: Option<File>) {
+    if let Err(error) = clear(path) {
+        tracing::warn!(path = %path.display(), %error, "the folder of a restore test stays for now");
+    }
+    drop(lock);
+}
+
+/// Removes what restore tests of processes that are gone left in `work_dir`, their members first; answers how many.
+/// Restore tests of processes that live, this one's among them, are left alone. Blocks.
+pub fn remove_leftovers(work_dir: &Path) -> Result<usize> {
+    let doing = || format!("clean {}", work_dir.display());
+    let work_dir = match work_dir.canonicalize() {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(0),
+        other => other.map_err(Error::io(doing()))?,
+    };
+    let mut removed = 0;
+    for entry in fs::read_dir(&work_dir).map_err(Error::io(doing()))? {
+        let path = entry.map_err(Error::io(doing()))?.path();
+        let ours = path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(PREFIX.as_bytes()));
+        if !ours || !path.is_dir() {
+            continue;
+        }
+        // One without a lock was made by a process that ended before it locked it.
+        if let Ok(lock) = File::open(path.join(LOCK))
+            && rustix::fs::flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err()
+        {
+            continue;
+        }
+        clear(&path).map_err(Error::io(format!("remove {}", path.display())))?;
+        removed += 1;
+    }
+    Ok(removed)
+}
+
+/// How often a folder is cleared in which something is still being written.
+const TRIES: u32 = 100;
+
+/// Ends the processes that belong to a folder, then removes it.
+fn clear(path: &Path) -> io::Result<()> {
+    let mut left = TRIES;
+    loop {
+        end_processes(path)?;
+        left -= 1;
+        match fs::remove_dir_all(path) {
+            Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty && left > 0 => {}
+            Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+            _ => return Ok(()),
+        }
+    }
+}
+
+/// Kills the processes whose environment says that they belong to a folder, and whose command line and user say so too:
+/// anyone can carry the marker. Where the processes cannot be listed, what runs there is unknown: an error.
+#[cfg(target_os = "linux")]
+fn end_processes(folder: &Path) -> io::Result<()> {
+    use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+
+    let own_user = Some(rustix::process::geteuid().as_raw());
+    let belong = || -> io::Result<Vec<Pid>> {
+        let marked = cetcd_host::marked(MARKER)?.into_iter();
+        let ours = marked.filter(|process| process.dir == folder && process.user == own_user && process.names_folder());
+        Ok(ours.filter_map(|process| Pid::from_raw(process.pid)).collect())
+    };
+    let held: Vec<_> =
+        belong()?.into_iter().filter_map(|pid| Some((pid, pidfd_open(pid, PidfdFlags::empty()).ok()?))).collect();
+    if held.is_empty() {
+        return Ok(());
+    }
+    // Looked at again: until it was held, its pid could have become another's.
+    let still = belong()?;
+    for (_, process) in held.iter().filter(|(pid, _)| still.contains(pid)) {
+        if pidfd_send_signal(process, Signal::KILL).is_ok() {
+            let mut ended = [rustix::event::PollFd::new(process, rustix::event::PollFlags::IN)];
+            let limit = rustix::event::Timespec { tv_sec: 10, tv_nsec: 0 };
+            // Readable once it has ended; where not in time, its files are removed all the same.
+            let _ = rustix::event::poll(&mut ended, Some(&limit));
+        }
+    }
+    Ok(())
+}
+
+#[cfg(not(target_os = "linux"))]
+fn end_processes(_folder: &Path) -> io::Result<()> {
+    Ok(())
+}

@@ -1,0 +1,112 @@
+//! Restore tests: a snapshot is restored into a throw-away member, which has to serve what the manifest says.
+
+mod job;
+mod leftovers;
+mod member;
+
+use std::{
+    path::{Path, PathBuf},
+    time::Instant,
+};
+
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    backup::{RestoreFindings, RestoreTest},
+};
+
+pub use job::RestoreTester;
+pub use leftovers::remove_leftovers;
+
+use crate::{
+    BackupKey, Contents, Error, Progress, Repository, RestoreTestOutcome, RestoreTestResult, Result, SnapshotId,
+    pipeline::Pace,
+};
+
+/// Why a restore test ended early.
+enum Ended {
+    /// The snapshot does not restore: that is what the restore test was made to find.
+    Failed(String),
+    /// It could not be made: the storage is away, the disk is full, there is no tool.
+    NotMade(Error),
+}
+
+impl From<Error> for Ended {
+    fn from(error: Error) -> Self {
+        match error {
+            // What the tool or the storage finds wrong with the snapshot.
+            Error::Damaged { .. } | Error::Newer { .. } | Error::Tool { .. } | Error::NoSnapshot { .. } => {
+                Self::Failed(error.to_string())
+            }
+            other => Self::NotMade(other),
+        }
+    }
+}
+
+impl Ended {
+    /// What is wrong with the snapshot; an error where nothing was found out about it.
+    fn into_failure(self) -> Result<String> {
+        match self {
+            Self::Failed(reason) => Ok(reason),
+            Self::NotMade(error) => Err(error),
+        }
+    }
+}
+
+impl Repository {
+    /// Writes a snapshot to a plain file under `work_dir`, lets `job` test that with `version`, and keeps the result beside
+    /// the snapshot. The job is a [`RestoreTester`], here or where members run.
+    ///
+    /// A snapshot that does not restore is a result ([`RestoreTestOutcome::Failed`]). An error means that no restore test was made.
+    pub async fn test_restore<E: From<Error>, F: Future<Output = Result<RestoreFindings, E>>>(
+        &self,
+        key: &BackupKey,
+        instance: &InstanceId,
+        id: &SnapshotId,
+        version: &EtcdVersion,
+        work_dir: &Path,
+        job: impl FnOnce(PathBuf, RestoreTest) -> F,
+    ) -> Result<RestoreTestResult, E> {
+        let (started_at, watch) = (self.clock().now(), Instant::now());
+        let place = leftovers::Place::make(work_dir)?;
+        let plain = place.path().join("snapshot.db");
+        let extracted = self.extract_at(Pace::Gentle, key, instance, id, &plain, &Progress::default()).await;
+        let fetch_ms = ms(watch);
+        let RestoreFindings { failure, restore_ms, serve_ms, revision, keys, hash_kv } = match extracted {
+            Ok(manifest) => {
+                let Contents { bytes, revision, compaction_pending, buckets, .. } = manifest.contents;
+                let (instance, version) = (instance.clone(), version.clone());
+                job(plain, RestoreTest { instance, version, bytes, revision, compaction_pending, buckets }).await?
+            }
+            Err(error) => RestoreFindings { failure: Some(Ended::from(error).into_failure()?), ..Default::default() },
+        };
+        place.remove().await;
+        let (outcome, etcd_version) =
+            (failure.map_or(RestoreTestOutcome::Passed, RestoreTestOutcome::Failed), version.clone());
+        let result = RestoreTestResult {
+            started_at,
+            outcome,
+            etcd_version,
+            fetch_ms,
+            restore_ms,
+            serve_ms,
+            revision,
+            keys,
+            hash_kv,
+        };
+        self.record_restore_test(key, instance, id, &result).await?;
+        let (passed, ms) = (result.passed(), result.total_ms());
+        match &result.outcome {
+            RestoreTestOutcome::Passed => {
+                tracing::info!(%instance, snapshot = %id, passed, ms, "a restore test has ended");
+            }
+            RestoreTestOutcome::Failed(reason) => {
+                tracing::error!(%instance, snapshot = %id, passed, %reason, "a snapshot does not restore");
+            }
+        }
+        Ok(result)
+    }
+}
+
+fn ms(since: Instant) -> u64 {
+    u64::try_from(since.elapsed().as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,441 @@
+//! The controller of one instance's backups: it observes, asks the planner, does the one thing.
+
+use std::{collections::BTreeSet, sync::Arc};
+
+use cetcd_core::{
+    Instance, InstanceId, Status,
+    backup::{
+        Policy, Snapshot,
+        plan::{self, Next, Observation},
+    },
+    event::{Event, EventKind, Level},
+};
+use cetcd_store::{
+    Compare, Txn, events,
+    records::{self, Record},
+};
+use jiff::{SignedDuration, Timestamp};
+use tokio::sync::watch;
+
+use super::take::{Cluster, take_now, task_of};
+use crate::{
+    Error, Result, World,
+    observe::{Memory, observe},
+    reading::Reading,
+};
+
+/// The pause before the storage is looked through again where that failed.
+const SEARCH_AGAIN: SignedDuration = SignedDuration::from_mins(1);
+
+/// How long a restore test waits that found no place: others are at it, and meanwhile a snapshot may become due.
+const TEST_AGAIN: SignedDuration = SignedDuration::from_secs(2);
+
+/// How a reconciliation ended: when to take the next one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum BackupOutcome {
+    /// Something was done: observe again at once.
+    Acted,
+    /// Something failed: observe again after a pause.
+    Failed,
+    /// Nothing is to be done until then, or until a record changes.
+    Waiting(Option<Timestamp>),
+    /// Neither the instance nor a backup of it is there.
+    Gone,
+}
+
+/// Takes, proves and removes the backups of one instance. It holds nothing that it could not lose.
+pub struct BackupController {
+    world: World,
+    id: InstanceId,
+    reading: Reading,
+    memory: Memory,
+    /// When the storage is to be looked through; `None` once it was, since this controller began.
+    search_at: Option<Timestamp>,
+    /// Snapshots that could not be verified for a reason of ours, when that was last tried and how often.
+    untried: Option<(Timestamp, u32)>,
+    /// Moves when what it goes by does. Without it a restore test goes on to its end.
+    woken: Option<watch::Receiver<u64>>,
+}
+
+/// The records that a reconciliation begins with.
+struct Records {
+    instance: Option<Record<Instance>>,
+    status: Status,
+    policies: Vec<Record<Policy>>,
+    snapshots: Vec<Record<Snapshot>>,
+}
+
+impl Records {
+    /// Since when there are to be backups: since the instance was made.
+    fn born(&self, now: Timestamp) -> Timestamp {
+        self.instance.as_ref().map_or(now, |instance| instance.value.created_at)
+    }
+}
+
+impl BackupController {
+    /// A controller of the backups of `id`.
+    pub fn new(world: World, id: InstanceId) -> Self {
+        let reading = Reading::new(Arc::clone(&world.store), id.clone());
+        Self {
+            world,
+            id,
+            reading,
+            memory: Memory::default(),
+            search_at: Some(Timestamp::MIN),
+            untried: None,
+            woken: None,
+        }
+    }
+
+    /// The same, woken when its instance, its policies or its snapshots change.
+    #[must_use]
+    pub fn woken_by(self, changes: watch::Receiver<u64>) -> Self {
+        Self { woken: Some(changes), ..self }
+    }
+
+    /// The instance whose backups it keeps.
+    pub fn id(&self) -> &InstanceId {
+        &self.id
+    }
+
+    /// The time that it goes by.
+    pub(crate) fn now(&self) -> Timestamp {
+        self.world.clock.now()
+    }
+
+    /// Looks, plans, and does the one thing that was planned.
+    pub async fn reconcile(&mut self) -> Result<BackupOutcome> {
+        let seen = self.read().await?;
+        if seen.instance.is_none() && !seen.snapshots.iter().any(|snapshot| snapshot.value.deleting) {
+            return Ok(BackupOutcome::Gone);
+        }
+        let now = self.world.clock.now();
+        if let Some(instance) = seen.instance.as_ref().filter(|instance| !instance.value.spec.deleting)
+            && self.search_at.is_some_and(|at| at <= now)
+        {
+            match self.search(&instance.value, &seen).await {
+                Ok(found) => {
+                    self.search_at = None;
+                    if found {
+                        return Ok(BackupOutcome::Acted);
+                    }
+                }
+                Err(Error::Backup(error)) => {
+                    // One bucket that is away must not keep snapshots from going to another.
+                    tracing::warn!(instance = %self.id, %error, "its stored backups cannot be looked through yet");
+                    self.search_at = now.saturating_add(SEARCH_AGAIN).ok();
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        let (policies, snapshots) = (seen.policies.iter(), seen.snapshots.iter());
+        self.world.backup_metrics.saw(
+            &self.id,
+            seen.born(now),
+            policies.map(|record| &record.value),
+            snapshots.map(|record| &record.value),
+        );
+        let next = self.next(&seen, now);
+        tracing::trace!(instance = %self.id, ?next, "backups");
+        match next {
+            Next::Wait { until } => Ok(BackupOutcome::Waiting(until)),
+            Next::Delete { name } => self.remove(&seen, &name).await,
+            Next::Collect { name } => self.give_up(&seen, &name).await,
+            Next::Begin { policy, slot, name } => self.begin(&seen, &policy, slot, name).await,
+            Next::Take { name } => self.take(&seen, &name).await,
+            Next::RestoreTest { name } => self.test_restore(&seen, &name).await,
+        }
+    }
+
+    /// What the planner wants.
+    fn next(&self, seen: &Records, now: Timestamp) -> Next {
+        let policies: Vec<Policy> = seen.policies.iter().map(|record| record.value.clone()).collect();
+        let snapshots: Vec<Snapshot> = seen.snapshots.iter().map(|record| record.value.clone()).collect();
+        let instance = seen.instance.as_ref();
+        let ready = seen.status.cluster_id.is_some() && instance.is_some_and(|i| is_ready(&i.value, &seen.status));
+        let born = seen.born(now);
+        let before_change = instance.map(|instance| Snapshot::name_before_change(&instance.value, &seen.status));
+        let before_change = before_change.as_deref().unwrap_or_default();
+        let observation =
+            Observation { instance: &self.id, born, ready, policies: &policies, snapshots: &snapshots, before_change };
+        plan::next(&observation, now)
+    }
+
+    async fn read(&self) -> Result<Records> {
+        let (store, id) = (self.world.store.as_ref(), &self.id);
+        // First, so that none is newer than the instance that it is held against.
+        let snapshots = records::snapshots(store, id).await?;
+        let instance: Option<Record<Instance>> = records::get(store, &records::instance_key(id)).await?;
+        let status: Option<Record<Status>> = records::get(store, &records::status_key(id)).await?;
+        Ok(Records {
+            instance,
+            status: status.map(|record| record.value).unwrap_or_default(),
+            policies: records::policies(store, id).await?,
+            snapshots,
+        })
+    }
+
+    /// Looks through the storage once: what is stored whole and not recorded is recorded, what is recorded and not found is to
+    /// be verified again, and what tries left that were cut off is removed. Answers whether anything was recorded.
+    async fn search(&self, instance: &Instance, seen: &Records) -> Result<bool> {
+        let of_policies = seen.policies.iter().map(|policy| policy.value.settings.cos_bucket_name.clone());
+        let of_snapshots = seen.snapshots.iter().map(|snapshot| snapshot.value.bucket.clone());
+        let buckets: BTreeSet<Option<String>> = [None].into_iter().chain(of_policies).chain(of_snapshots).collect();
+        let _slot = self.world.slots.snapshot(&self.id).await;
+        let mut found = false;
+        let mut objects = BTreeSet::new();
+        for bucket in &buckets {
+            self.world.backups.collect_orphans(&self.id, bucket.as_deref()).await?;
+            for snapshot in self.world.backups.stored(&self.id, bucket.as_deref()).await? {
+                objects.insert(snapshot.object.clone());
+                found |= self.recover(instance, snapshot).await?;
+            }
+        }
+        let passed =
+            |snapshot: &Snapshot| snapshot.restore_test.as_ref().is_some_and(|restore_test| restore_test.passed);
+        let lacking =
+            |snapshot: &Snapshot| snapshot.is_good() && passed(snapshot) && !objects.contains(&snapshot.object);
+        for record in seen.snapshots.iter().filter(|record| lacking(&record.value)) {
+            found |= self.doubt(record).await?;
+        }
+        Ok(found)
+    }
+
+    /// Has a snapshot verified again that the storage did not list: the store may be an older copy, or someone removed the
+    /// files. The proof tells whether it is there.
+    async fn doubt(&self, known: &Record<Snapshot>) -> Result<bool> {
+        let name = &known.value.name;
+        tracing::warn!(instance = %self.id, snapshot = name, "a recorded snapshot is not in the storage's list; its restore test is made again");
+        let doubted = Snapshot { restore_test: None, test_wanted: true, ..known.value.clone() };
+        let txn = Txn::new()
+            .when(Compare::mod_revision(records::snapshot_key(&self.id, name), known.revision))
+            .then(records::put_snapshot(&doubted));
+        Ok(self.world.store.txn(txn).await?.succeeded)
+    }
+
+    /// Records a snapshot that is stored, unless it is.
+    async fn recover(&self, instance: &Instance, mut snapshot: Snapshot) -> Result<bool> {
+        snapshot.account.clone_from(&instance.account);
+        snapshot.region.clone_from(&instance.region);
+        let txn = Txn::new()
+            .when(Compare::present(records::instance_key(&self.id)))
+            .when(Compare::absent(records::snapshot_key(&self.id, &snapshot.name)))
+            .then(records::put_snapshot(&snapshot));
+        let recorded = self.world.store.txn(txn).await?.succeeded;
+        if recorded {
+            tracing::info!(instance = %self.id, snapshot = snapshot.name, "found a stored snapshot without a record");
+        }
+        Ok(recorded)
+    }
+
+    /// Records that a snapshot goes, before anything of it does: a restore that begins at the same time finds it whole, or
+    /// not at all.
+    async fn give_up(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
+        let snapshot = named(seen, name)?;
+        let txn = Txn::new()
+            .when(Compare::mod_revision(records::snapshot_key(&self.id, name), snapshot.revision))
+            .then(records::put_snapshot(&Snapshot { deleting: true, ..snapshot.value.clone() }));
+        self.settled(txn, name).await
+    }
+
+    async fn remove(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
+        let snapshot = named(seen, name)?;
+        let _slot = self.world.slots.snapshot(&self.id).await;
+        let last = seen.instance.is_none() && seen.snapshots.len() == 1;
+        let mut removed = self.world.backups.remove(&snapshot.value).await;
+        if last && removed.is_ok() {
+            // Nothing is left that could be read with it.
+            removed = self.world.backups.forget(&self.id).await;
+        }
+        if let Err(error) = removed {
+            return self.refused(snapshot, error.to_string()).await;
+        }
+        let mut txn = Txn::new()
+            .when(Compare::mod_revision(records::snapshot_key(&self.id, name), snapshot.revision))
+            .delete(records::snapshot_key(&self.id, name))
+            .delete(records::snapshot_password_key(&self.id, name));
+        if last {
+            txn = txn.delete(records::backup_key_key(&self.id));
+        }
+        let task = task_of(&self.world, &snapshot.value).await?;
+        if let Some((task, revision)) = &task {
+            txn = txn.when(Compare::mod_revision(records::task_key(task), *revision)).then(records::put_task(task));
+        }
+        tracing::info!(instance = %self.id, snapshot = name, "removed a snapshot");
+        let event = Event::new(EventKind::BackupRemoved, self.world.clock.now());
+        let kept = self.written(txn, name, event).await?;
+        if let Some((task, _)) = &task {
+            self.world.task_metrics.ended(task);
+        }
+        Ok(kept)
+    }
+
+    /// Records that the storage did not remove a snapshot: it is asked again later, and everything else goes on.
+    async fn refused(&self, snapshot: &Record<Snapshot>, reason: String) -> Result<BackupOutcome> {
+        let (name, now) = (&snapshot.value.name, self.world.clock.now());
+        tracing::warn!(instance = %self.id, snapshot = name, reason, "a snapshot could not be removed; it is tried again");
+        let mut kept = snapshot.value.clone();
+        kept.refuse_removal(reason.clone(), now);
+        let txn = Txn::new()
+            .when(Compare::mod_revision(records::snapshot_key(&self.id, name), snapshot.revision))
+            .then(records::put_snapshot(&kept));
+        if kept.refusal.is_some_and(|refusal| refusal.times > 1) {
+            return self.settled(txn, name).await;
+        }
+        let event = Event::new(EventKind::BackupKept, now).level(Level::Warning).reason(reason);
+        self.written(txn, name, event).await
+    }
+
+    /// Records the run and the slot that it is for, in one transaction: none is made up twice.
+    async fn begin(&self, seen: &Records, policy: &str, slot: Timestamp, name: String) -> Result<BackupOutcome> {
+        let gone = || Error::Missing { what: format!("the snapshot policy {policy}") };
+        let instance = seen.instance.as_ref().ok_or_else(gone)?;
+        let policy = seen.policies.iter().find(|record| record.value.name == policy).ok_or_else(gone)?;
+        let snapshot = Snapshot::of_policy(
+            &instance.value,
+            &policy.value,
+            slot,
+            name,
+            Snapshot::draw_object(self.world.entropy.as_ref()),
+        );
+        let mut next = policy.value.clone();
+        next.last_slot = Some(slot);
+        let txn = Txn::new()
+            .when(Compare::present(records::instance_key(&self.id)))
+            .when(Compare::mod_revision(records::policy_key(&self.id, &next.name), policy.revision))
+            .when(Compare::absent(records::snapshot_key(&self.id, &snapshot.name)))
+            .then(records::put_policy(&self.id, &next))
+            .then(records::put_snapshot(&snapshot));
+        self.settled(txn, &snapshot.name).await
+    }
+
+    async fn take(&mut self, seen: &Records, name: &str) -> Result<BackupOutcome> {
+        let snapshot = named(seen, name)?;
+        let Some(instance) = &seen.instance else { return Ok(BackupOutcome::Gone) };
+        let observed = observe(&self.world, &self.reading, &instance.value, &seen.status, &mut self.memory).await?;
+        let cluster = Cluster {
+            instance,
+            status: &seen.status,
+            observed: &observed,
+            certificates: self.memory.certificates.as_deref(),
+        };
+        match take_now(&self.world, &cluster, snapshot.clone()).await {
+            Ok(taken) => {
+                // There is a good backup of what a restore made: what it replaced is needed no more.
+                let restored = seen.status.restored.as_ref();
+                if restored.is_some_and(|restored| restored.at < taken.value.taken_at()) {
+                    self.world.members.drop_replaced(&self.id).await?;
+                }
+                Ok(BackupOutcome::Acted)
+            }
+            // What went wrong is recorded with when it is tried again.
+            Err(Error::Backup(_)) => Ok(BackupOutcome::Acted),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Restores the newest and records how that went. One that could not be tried waits longer and longer.
+    async fn test_restore(&mut self, seen: &Records, name: &str) -> Result<BackupOutcome> {
+        let now = self.world.clock.now();
+        if let Some((at, tries)) = self.untried {
+            let again = at.saturating_add(cetcd_core::backup::snapshot::back_off(tries + 2)).unwrap_or(now);
+            if again > now {
+                return Ok(BackupOutcome::Waiting(Some(again)));
+            }
+        }
+        let snapshot = named(seen, name)?;
+        let Some(mut slot) = self.world.slots.try_restore_test(&self.id) else {
+            return Ok(BackupOutcome::Waiting(now.saturating_add(TEST_AGAIN).ok()));
+        };
+        let outcome = tokio::select! {
+            biased;
+            outcome = self.world.backups.test_restore(&snapshot.value, self.world.software.as_ref()) => Some(outcome),
+            () = slot.is_in_the_way() => None,
+            () = self.overtaken() => None,
+        };
+        drop(slot);
+        let restore_test = match outcome {
+            None => {
+                tracing::info!(instance = %self.id, snapshot = name, "its restore test gives way, and begins again after");
+                return Ok(BackupOutcome::Acted);
+            }
+            Some(Ok(restore_test)) => restore_test,
+            Some(Err(error)) => {
+                tracing::warn!(instance = %self.id, snapshot = name, %error, "a restore test could not be made; it is tried again");
+                let tries = self.untried.map_or(0, |(_, tries)| tries);
+                self.untried = Some((self.world.clock.now(), tries.saturating_add(1)));
+                return Ok(BackupOutcome::Failed);
+            }
+        };
+        self.untried = None;
+        self.world.backup_metrics.tested(&restore_test);
+        if restore_test.passed {
+            tracing::info!(instance = %self.id, snapshot = name, millis = restore_test.millis, "a backup passed its restore test");
+        } else {
+            tracing::error!(instance = %self.id, snapshot = name, reason = restore_test.message, "a backup does not restore");
+        }
+        let event = Event::new(EventKind::DrillPassed, restore_test.at);
+        let event = if restore_test.passed {
+            event
+        } else {
+            Event { kind: EventKind::DrillFailed, ..event }.level(Level::Error).reason(restore_test.message.as_str())
+        };
+        let mut verified = snapshot.value.clone();
+        (verified.restore_test, verified.test_wanted) = (Some(restore_test), false);
+        let txn = Txn::new()
+            .when(Compare::mod_revision(records::snapshot_key(&self.id, name), snapshot.revision))
+            .then(records::put_snapshot(&verified));
+        self.written(txn, name, event).await
+    }
+
+    /// Ends once a restore test has to give way: to someone who asked for a snapshot or for the end of one, and to changes of
+    /// the instance. Not to the runs of policies: those that are a minute apart would leave nothing verified.
+    async fn overtaken(&self) {
+        let Some(mut woken) = self.woken.clone() else { return std::future::pending().await };
+        loop {
+            woken.borrow_and_update();
+            // An observation that fails tells nothing: the next change is observed again.
+            if let Ok(seen) = self.read().await
+                && goes_before_a_restore_test(&self.next(&seen, self.world.clock.now()), &seen)
+            {
+                return;
+            }
+            if woken.changed().await.is_err() {
+                return std::future::pending().await;
+            }
+        }
+    }
+
+    /// Writes what became of a snapshot, and reports it.
+    async fn written(&self, txn: Txn, name: &str, event: Event) -> Result<BackupOutcome> {
+        let txn = events::with_backup_event(self.world.store.as_ref(), &self.id, txn, event.detail(name)).await?;
+        self.settled(txn, name).await
+    }
+
+    async fn settled(&self, txn: Txn, name: &str) -> Result<BackupOutcome> {
+        let outcome = self.world.store.txn(txn).await?;
+        if outcome.succeeded {
+            Ok(BackupOutcome::Acted)
+        } else {
+            Err(Error::Conflict { what: format!("the snapshot {name}") })
+        }
+    }
+}
+
+fn goes_before_a_restore_test(next: &Next, seen: &Records) -> bool {
+    match next {
+        Next::Delete { .. } | Next::Wait { .. } => true,
+        Next::Take { name } => named(seen, name).is_ok_and(|record| record.value.policy().is_none()),
+        Next::Begin { .. } | Next::Collect { .. } | Next::RestoreTest { .. } => false,
+    }
+}
+
+/// Whether snapshots can be asked of the instance's cluster.
+fn is_ready(instance: &Instance, status: &Status) -> bool {
+    !instance.spec.deleting && status.restore_under_way(instance).is_none()
+}
+
+fn named<'a>(seen: &'a Records, name: &str) -> Result<&'a Record<Snapshot>> {
+    let found = seen.snapshots.iter().find(|record| record.value.name == name);
+    found.ok_or_else(|| Error::Missing { what: format!("the snapshot {name}") })
+}

@@ -1,0 +1,101 @@
+//! One observation of a member: what its runtime shows, and whether it serves.
+
+use std::{sync::Arc, time::Duration};
+
+use cetcd_core::{
+    Instance, Status,
+    certificates::OnDisk,
+    observed::{Health, ObservedMember, Process, Serving},
+    presence::{Doubt, Presence},
+    starts::End,
+};
+use cetcd_etcd::admin::Target;
+use cetcd_runtime::MemberView;
+
+use super::{is_not_root, target};
+use crate::{World, opened::Certificates};
+
+/// How long a member may take to answer when its leader has just ended. An election takes a second or two, and the leader can
+/// be restarted meanwhile ([0135](../../../../docs/decisions/0135-a-leader-restarts-during-the-election.md)).
+const DURING_ELECTION: Duration = Duration::from_millis(300);
+
+/// What is observed of the member, and what it said where it does not let the control plane in. Where the runtime shows
+/// nothing of it, `view` says whether something may be there all the same.
+pub(super) async fn observe(
+    world: &World,
+    instance: &Instance,
+    status: &Status,
+    ordinal: u32,
+    view: Result<MemberView, Option<&Doubt>>,
+    certificates: Option<Arc<Certificates>>,
+    is_electing: bool,
+) -> (ObservedMember, Option<String>) {
+    let mut refused = None;
+    let (view, unseen) = match view {
+        Ok(view) => (Some(view), None),
+        Err(unseen) => (None, unseen),
+    };
+    let process = match (&view, unseen) {
+        (Some(view), _) => view.process,
+        (None, Some(Doubt::Unobserved { .. })) => Process::Unknown,
+        (None, _) => Process::Absent,
+    };
+    let health = match status.member(ordinal) {
+        // A member of an instance that goes away is not asked: its answer would change nothing.
+        Some(record) if process.may_run() && !instance.spec.deleting => {
+            match target(instance, record.client, certificates.as_deref()) {
+                Some(target) => match probe(world, &target, is_electing).await {
+                    Ok(serving) => Health::Serving(serving),
+                    Err(error) => {
+                        refused = is_not_root(&error).then(|| error.to_string());
+                        Health::NotServing(error.evidence())
+                    }
+                },
+                None => Health::NotServing("its certificates are not in the store".to_owned()),
+            }
+        }
+        _ => Health::NotAsked,
+    };
+    let presents = view.as_ref().and_then(|view| {
+        let wanted = certificates.as_ref()?.prints.get(&ordinal)?;
+        let compared = view.presents.as_ref().map_or(OnDisk::OtherKeys, |presents| presents.compare(wanted));
+        let is_invalid = view.shown.is_some_and(|shown| !shown.holds(world.clock.now()));
+        Some(if is_invalid && compared != OnDisk::Same { OnDisk::Ended } else { compared })
+    });
+    let words = view.as_ref().and_then(|view| view.last_words.as_deref());
+    // What it said of its files with another version or other settings proves nothing.
+    let last_end = status
+        .member(ordinal)
+        .zip(view.as_ref())
+        .and_then(|(record, view)| End::of(process, &record.run, view.started_with.as_deref()));
+    let keeps_ending = last_end.is_some_and(|end| end.times >= 2);
+    let seen = ObservedMember {
+        ordinal,
+        process,
+        footprint: view.is_some() || unseen.is_some(),
+        data: match (&view, unseen) {
+            (Some(view), _) => view.data.clone(),
+            (None, Some(doubt)) => Presence::Unknown(doubt.clone()),
+            (None, None) => Presence::Absent,
+        },
+        restored: view.as_ref().and_then(|view| view.restored.clone()),
+        outdated: view.as_ref().is_some_and(|view| view.outdated),
+        started_with: view.as_ref().and_then(|view| view.started_with.clone()),
+        doubt: view.as_ref().and_then(|view| view.doubt.clone()),
+        presents: presents.unwrap_or_default(),
+        health,
+        disk_bytes: view.as_ref().map_or(0, |view| view.disk_bytes),
+        trusts_no_ca: view
+            .as_ref()
+            .and_then(|view| view.trusted)
+            .is_some_and(|trusted| !trusted.holds(world.clock.now())),
+        last_error: words.and_then(cetcd_etcd::words::fatal),
+        bad_data: words.filter(|_| keeps_ending).and_then(cetcd_etcd::words::of_bad_data),
+        unlimited: view.and_then(|view| view.unlimited),
+    };
+    (seen, refused)
+}
+
+async fn probe(world: &World, target: &Target, is_electing: bool) -> Result<Serving, cetcd_etcd::Error> {
+    if is_electing { world.admin.probe_briefly(target, DURING_ELECTION).await } else { world.admin.probe(target).await }
+}

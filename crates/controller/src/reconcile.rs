@@ -1,0 +1,295 @@
+//! One reconciliation of one instance.
+
+use std::{mem, sync::Arc};
+
+use cetcd_core::{
+    Instance, InstanceId, Status,
+    action::Action,
+    health,
+    observed::Observed,
+    plan::{Decision, Inputs, Step, decide},
+    reason::Reason,
+    starts::FailedStarts,
+};
+use cetcd_store::{
+    Compare, Txn,
+    records::{self, Record},
+    view::View,
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    Error, Metrics, Result, World,
+    absences::Absences,
+    act::{Subject, act},
+    failure::Failure,
+    observe::{Memory, observe},
+    operation,
+    reading::Reading,
+    record::{Findings, record},
+    refresh::Refresh,
+    served::Served,
+    shown::Shown,
+    unrecorded::UnrecordedEvents,
+};
+
+/// What is due within this is waited for closely, such as the next start of a member: pauses grow to as much.
+const SOON: SignedDuration = SignedDuration::from_secs(2);
+
+/// How a reconciliation ended: when to take the next one.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Reconciled {
+    /// Something was done: observe again at once.
+    Acted,
+    /// An action failed: observe again after a pause.
+    Failed,
+    /// Something is waited for that no event announces, such as a member that is starting.
+    Waiting,
+    /// The same for what takes a moment only, or keeps clients waiting: observe again soon.
+    WaitingBriefly,
+    /// What is wanted is there.
+    Converged,
+    /// The instance is no more.
+    Gone,
+}
+
+/// Brings one instance to what is wanted of it, a reconciliation at a time. It holds nothing that it could not lose.
+pub struct Reconciler {
+    world: World,
+    metrics: Metrics,
+    id: InstanceId,
+    reading: Reading,
+    memory: Memory,
+    absences: Absences,
+    /// When the last observation ended.
+    watched_until: Option<Timestamp>,
+    failure: Failure,
+    failed_starts: FailedStarts,
+    served: Served,
+    unrecorded: UnrecordedEvents,
+    shown: Shown,
+    about: String,
+    refresh: Refresh,
+}
+
+impl Reconciler {
+    /// A reconciler of the instance `id`.
+    pub fn new(world: World, metrics: Metrics, id: InstanceId) -> Self {
+        let failed_starts = FailedStarts::default();
+        let (memory, absences) = (Memory::default(), Absences::default());
+        let (served, unrecorded) = (Served::default(), UnrecordedEvents::default());
+        let shown = Shown::default();
+        let refresh = Refresh::new(&world.refreshes, &id);
+        let reading = Reading::new(Arc::clone(&world.store), id.clone());
+        Self {
+            world,
+            metrics,
+            id,
+            reading,
+            memory,
+            absences,
+            watched_until: None,
+            failure: Failure::default(),
+            failed_starts,
+            served,
+            unrecorded,
+            shown,
+            about: String::new(),
+            refresh,
+        }
+    }
+
+    /// Reads the records from `view`, and shows there what cannot be recorded, for as long as it cannot.
+    #[must_use]
+    pub fn with_view(self, view: Arc<View>) -> Self {
+        Self { reading: self.reading.with_view(Arc::clone(&view)), shown: Shown::in_view(view), ..self }
+    }
+
+    /// The instance that it is about.
+    pub fn id(&self) -> &InstanceId {
+        &self.id
+    }
+
+    /// What the last reconciliation did or waits for, and what went wrong, in words.
+    pub fn summary(&self) -> String {
+        let failure = self.failure.reason().map(|reason| format!("; {reason}"));
+        format!("{}{}", self.about, failure.unwrap_or_default())
+    }
+
+    /// Observes, plans, records, and does the one action that was planned.
+    pub async fn reconcile(&mut self) -> Result<Reconciled> {
+        let Some((instance, status)) = self.reading.instance().await? else { return Ok(Reconciled::Gone) };
+        let began = self.world.clock.now();
+        let boot = self.world.clock.boot();
+        let mut status = status
+            .unwrap_or_else(|| Record { value: Status { clock: boot.clone(), ..Status::default() }, revision: 0 });
+        self.refresh.read(&status.value);
+        let watched_until = self.watched_until.replace(began);
+        let was_set = boot.is_some_and(|boot| status.value.keep_time(boot, began));
+        // Where it cannot be recorded, what is decided now goes by it all the same.
+        if (status.value.leave_out_unwatched(watched_until, began) || was_set)
+            && self.world.store.txn(kept_time(&instance, &status)).await.is_ok()
+        {
+            return Ok(Reconciled::Acted);
+        }
+        let (observed, is_unconfirmed) = self.observe(&instance.value, &status.value, began).await?;
+        let now = self.world.clock.now();
+        let mut inputs = Inputs {
+            instance: &instance.value,
+            status: &status.value,
+            observed: &observed,
+            policies: &self.world.policies,
+            failed_starts: &self.failed_starts,
+            may_refresh: false,
+            now,
+        };
+        inputs.may_refresh = self.refresh.is_allowed(&inputs);
+        let decision = decide(&inputs);
+        let failure = self.failure(&decision, &status.value, &observed);
+        let events = self.unrecorded.waiting();
+        let findings = Findings { inputs, decision: &decision, failure, served: &self.served, events };
+        let status = match record(&self.world, &self.reading, &instance, &status, &findings).await {
+            Ok(status) => {
+                self.unrecorded.recorded();
+                self.shown.recorded(&self.id, &status.value);
+                status
+            }
+            Err(Error::Unrecorded { status: next, source }) => {
+                self.shown.unrecorded(&self.id, *next);
+                // What the records say already may be brought back; everything else waits until it can be recorded.
+                if !matches!(&decision.step, Step::Act(action) if action.needs_no_record()) {
+                    return Err(source.into());
+                }
+                status
+            }
+            Err(error) => return Err(error),
+        };
+        let took = self.world.clock.now().duration_since(began).as_secs_f64();
+        self.metrics.saw(&self.id, status.value.phase, &observed.issued, took);
+        let Decision { rule, because, step } = decision;
+        let rule = rule.map_or("", |rule| rule.name);
+        match step {
+            Step::Act(action) => self.act(&instance, &status, &observed, rule, &because, action).await,
+            Step::Wait { until } => {
+                self.about = format!("{rule}: waits, since {because}");
+                // While a start that failed waits for its next try, what went wrong goes on.
+                if !self.failed_starts.any() {
+                    self.failure.clear();
+                }
+                let is_soon = until.is_some_and(|until| until > now && until.duration_since(now) <= SOON);
+                let is_brief = is_unconfirmed || is_soon || status.value.restore.under_way().is_some();
+                Ok(if is_brief { Reconciled::WaitingBriefly } else { Reconciled::Waiting })
+            }
+            Step::Converged => {
+                self.about.clear();
+                self.failure.clear();
+                Ok(Reconciled::Converged)
+            }
+        }
+    }
+
+    /// Observes the instance. Answers also whether an absence of data waits for its confirmation.
+    async fn observe(&mut self, instance: &Instance, status: &Status, began: Timestamp) -> Result<(Observed, bool)> {
+        // An observation that fails may have found the data that the one before missed: absences are counted anew then.
+        let mut absences = mem::take(&mut self.absences);
+        let mut observed = observe(&self.world, &self.reading, instance, status, &mut self.memory).await?;
+        let confirms = self.world.confirms_loss;
+        let is_unconfirmed = confirms && absences.confirm(&mut observed, status, began, self.world.clock.now());
+        self.absences = absences;
+        self.watched_until = Some(self.world.clock.now());
+        self.served.saw(&observed, began);
+        self.unrecorded.saw(&observed, self.world.clock.now());
+        self.failed_starts.settle(status, &observed);
+        Ok((observed, is_unconfirmed))
+    }
+
+    /// What keeps the instance from converging; empty where nothing failed.
+    fn failure(&self, decision: &Decision, status: &Status, observed: &Observed) -> Reason {
+        // What is as wanted has no failure to report: the last action was done, and only its answer was lost.
+        // A cluster that does not let the control plane in is waited for, and its owner can help.
+        // So it is with a public address that cannot be had.
+        let not_open = observed.endpoint.public.as_ref().and_then(|public| public.error.as_deref());
+        match self.failure.reason().or(observed.refused.as_deref()).or(not_open) {
+            _ if decision.step == Step::Converged => Reason::default(),
+            Some(words) => Reason::words(words),
+            None => health::why_members_end(status, observed),
+        }
+    }
+
+    /// Does the action, and keeps its outcome for the next record.
+    async fn act(
+        &mut self,
+        instance: &Record<Instance>,
+        status: &Record<Status>,
+        observed: &Observed,
+        rule: &str,
+        because: &Reason,
+        action: Action,
+    ) -> Result<Reconciled> {
+        self.about = format!("{rule}: {action:?}, since {because}");
+        // They are kept by no one between two actions: of thousands of instances they would be most of the memory.
+        let issued = records::certificates(self.world.store.as_ref(), &self.world.sealer, &self.id).await?;
+        let subject = Subject {
+            instance,
+            status,
+            observed,
+            certificates: self.memory.certificates.as_ref(),
+            issued: issued.as_ref(),
+        };
+        let outcome = do_action(&self.world, &self.metrics, &subject, rule, because, &action).await;
+        if outcome.is_ok() {
+            self.absences.did(&action);
+            self.unrecorded.did(&action, because, &instance.value, &status.value, self.world.clock.now());
+        }
+        self.failed_starts.note(&action, outcome.is_ok(), &status.value, self.world.clock.now());
+        self.failure.note(outcome.as_ref().copied());
+        if outcome.is_ok() {
+            operation::note(&self.world, &subject, &action).await?;
+        }
+        if matches!(action, Action::EnableAuth | Action::DisableAuth) {
+            self.memory.forget_auth();
+        }
+        match outcome {
+            Ok(()) if action == Action::Forget => Ok(Reconciled::Gone),
+            Ok(()) => Ok(Reconciled::Acted),
+            Err(error) if error.is_race() => Ok(Reconciled::Acted),
+            Err(error) if error.is_too_early() => Ok(Reconciled::Waiting),
+            Err(_) => Ok(Reconciled::Failed),
+        }
+    }
+}
+
+/// Writes nothing but the times, unless the instance or its status was changed meanwhile.
+fn kept_time(instance: &Record<Instance>, status: &Record<Status>) -> Txn {
+    let id = &instance.value.id;
+    Txn::new()
+        .when(Compare::mod_revision(records::instance_key(id), instance.revision))
+        .when(Compare::mod_revision(records::status_key(id), status.revision))
+        .then(records::put_status(id, &status.value))
+}
+
+async fn do_action(
+    world: &World,
+    metrics: &Metrics,
+    subject: &Subject<'_>,
+    rule: &str,
+    because: &Reason,
+    action: &Action,
+) -> Result<()> {
+    let id = &subject.instance.value.id;
+    tracing::debug!(instance = %id, rule, %because, action = action.name(), ?action, "acting");
+    let began = world.clock.now();
+    let outcome = act(world, subject, action).await;
+    let took = world.clock.now().duration_since(began);
+    metrics.acted(action.name(), outcome.is_ok(), took.as_secs_f64());
+    match &outcome {
+        Ok(()) => {
+            tracing::info!(instance = %id, rule, %because, action = action.name(), ms = took.as_millis(), "done");
+        }
+        Err(error) if error.is_race() || error.is_too_early() => {
+            tracing::debug!(instance = %id, rule, action = action.name(), %error, "again");
+        }
+        Err(error) => tracing::warn!(instance = %id, rule, action = action.name(), %error, "failed; it is tried again"),
+    }
+    outcome
+}

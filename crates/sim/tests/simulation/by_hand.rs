@@ -1,0 +1,63 @@
+//! A person changes the member list with etcdctl: the cluster is as wanted again, and no data is touched on the way.
+
+use cetcd_sim::{Edit, Schedule, Sim};
+
+const ID: &str = "etcd-edited00";
+
+/// Goes on until an instance of so many members runs and nothing is wrong; answers what happened since.
+fn settle(sim: &Sim, schedule: &mut Schedule, size: u8) -> Vec<String> {
+    let before = sim.trace_lines().len();
+    for _ in 0..40_000 {
+        schedule.step();
+        let seen = sim.snapshot();
+        let serves = |ordinal| seen["members"][format!("{ID}-etcd-{ordinal}")]["serves"] == true;
+        if seen["status"][ID]["phase"] == "running" && (0..size).all(serves) && sim.is_settled() {
+            assert_eq!(sim.violations(), [""; 0]);
+            return sim.trace_lines().split_off(before);
+        }
+    }
+    panic!("it does not settle:\n{}", crate::support::last_lines(sim));
+}
+
+fn edited(size: u8, edit: Edit) -> Vec<String> {
+    let (sim, mut schedule, id) = crate::support::accepted(11, ID, size);
+    settle(&sim, &mut schedule, size);
+    assert!(sim.edit_members(&id, edit), "etcd lets nobody do that: {edit:?}");
+    settle(&sim, &mut schedule, size)
+}
+
+#[test]
+fn changed_peer_urls_are_put_back_and_no_member_is_stopped_started_or_removed() {
+    for (size, edit) in [
+        (1, Edit::UrlAdded),
+        (1, Edit::UrlReplaced),
+        (3, Edit::UrlAdded),
+        (3, Edit::UrlReplaced),
+        (3, Edit::AllUrlsReplaced),
+        (3, Edit::UrlsSwapped),
+        (5, Edit::AllUrlsReplaced),
+    ] {
+        let lines = edited(size, edit);
+        let touched = |line: &&String| ["stop ", "start ", "remove ", "set "].iter().any(|word| line.contains(word));
+        assert_eq!(lines.iter().find(touched), None, "{edit:?} of {size}");
+    }
+}
+
+#[test]
+fn what_a_person_added_and_never_started_is_removed() {
+    for (size, edit) in [(3, Edit::VoterAdded), (3, Edit::LearnerAdded), (1, Edit::LearnerAdded)] {
+        edited(size, edit);
+    }
+}
+
+/// It has no quorum any more, and lost nothing.
+#[test]
+fn an_only_member_goes_on_though_a_person_added_a_voter_that_never_started() {
+    edited(1, Edit::VoterAdded);
+}
+
+#[test]
+fn a_member_that_a_person_removed_or_gave_the_url_of_another_has_its_place_again() {
+    edited(3, Edit::Removed);
+    edited(3, Edit::UrlTaken);
+}

@@ -1,0 +1,13 @@
+//! The controller and the planner in the simulation. The tests are one program, so that what they share is compiled once.
+#![allow(clippy::unwrap_used, missing_docs)]
+
+mod by_hand;
+mod clocks;
+mod executor_kit;
+mod one_broken_member;
+mod releases;
+mod restore_tests;
+mod restores;
+mod scenarios;
+mod support;
+mod watched;

@@ -1,0 +1,123 @@
+//! Restores in place: of the same snapshot again, and of one that is deleted meanwhile.
+
+use cetcd_core::{
+    InstanceId, Status,
+    backup::Snapshot,
+    task::{Task, TaskKind, TaskState},
+};
+use cetcd_sim::{
+    Schedule, Sim,
+    api::{self, Change},
+};
+use cetcd_store::{
+    Txn,
+    records::{self, Record},
+};
+use futures::executor::block_on;
+
+/// A world with one instance, of which there is the snapshot `s`.
+struct Life {
+    sim: Sim,
+    schedule: Schedule,
+    id: InstanceId,
+}
+
+impl Life {
+    fn begin() -> Self {
+        let (sim, schedule, id) = crate::support::accepted(5, "etcd-kit00000", 3);
+        let mut life = Self { schedule: schedule.keeping_backups(), sim, id };
+        life.settle();
+        assert!(block_on(api::snapshot(&life.sim.world(), &life.id, "s")).unwrap());
+        life.settle();
+        life
+    }
+
+    fn settle(&mut self) {
+        for _ in 0..20_000 {
+            self.schedule.step();
+            if self.schedule.has_converged() {
+                assert_eq!(self.sim.violations(), [""; 0]);
+                return;
+            }
+        }
+        panic!("no end:\n{}", crate::support::last_lines(&self.sim));
+    }
+
+    fn ask_to_restore(&self) {
+        assert!(block_on(api::change(&self.sim.world(), &self.id, &Change::Restore("s".to_owned()))).unwrap());
+    }
+
+    fn ask_to_delete(&self) {
+        let mut snapshot = self.snapshot().unwrap();
+        snapshot.deleting = true;
+        let store = self.sim.world().store;
+        assert!(block_on(store.txn(Txn::new().then(records::put_snapshot(&snapshot)))).unwrap().succeeded);
+    }
+
+    fn snapshot(&self) -> Option<Snapshot> {
+        let store = self.sim.world().store;
+        let record: Option<Record<Snapshot>> =
+            block_on(records::get(store.as_ref(), &records::snapshot_key(&self.id, "s"))).unwrap();
+        record.map(|record| record.value)
+    }
+
+    fn status(&self) -> Status {
+        let store = self.sim.world().store;
+        let record: Option<Record<Status>> =
+            block_on(records::get(store.as_ref(), &records::status_key(&self.id))).unwrap();
+        record.unwrap().value
+    }
+
+    /// How the last restore ended.
+    fn outcome(&self) -> (TaskState, String) {
+        let store = self.sim.world().store;
+        let entries = block_on(store.range(&records::tasks_prefix(&self.id))).unwrap().entries;
+        let tasks = entries.iter().map(|entry| serde_json::from_slice::<Task>(&entry.value).unwrap());
+        let restores = tasks.filter(|task| task.kind == TaskKind::RestoreRemoteSnapshot);
+        let last = restores.max_by_key(|task| task.generation).unwrap();
+        (last.state, last.steps.iter().map(|step| step.failure.english()).collect())
+    }
+}
+
+#[test]
+fn revisions_never_go_back_however_often_one_snapshot_is_restored() {
+    let mut life = Life::begin();
+    let mut before = 0;
+    for _ in 0..3 {
+        life.ask_to_restore();
+        life.settle();
+        assert_eq!(life.outcome(), (TaskState::Done, String::new()));
+        let status = life.status();
+        assert!(status.revision > before, "{} after {before}", status.revision);
+        before = status.revision;
+    }
+}
+
+#[test]
+fn a_snapshot_that_is_being_restored_is_removed_only_afterwards() {
+    let mut life = Life::begin();
+    life.ask_to_restore();
+    while life.status().restore.under_way().is_none() {
+        life.schedule.step();
+    }
+    life.ask_to_delete();
+    life.settle();
+    assert_eq!(life.outcome(), (TaskState::Done, String::new()));
+    while life.snapshot().is_some() {
+        life.schedule.step();
+    }
+    assert_eq!(life.sim.violations(), [""; 0]);
+}
+
+#[test]
+fn a_restore_whose_snapshot_was_deleted_before_is_abandoned_and_the_instance_goes_on() {
+    let mut life = Life::begin();
+    let cluster = life.status().cluster_id;
+    life.ask_to_restore();
+    life.ask_to_delete();
+    life.settle();
+    let (state, why) = life.outcome();
+    assert_eq!(state, TaskState::Failed);
+    assert!(why.contains("the snapshot s of etcd-kit00000 was deleted; nothing was replaced"), "{why}");
+    assert_eq!(life.status().cluster_id, cluster);
+}

@@ -1,0 +1,101 @@
+//! Thousands of seeded lives of instances, and the proof that the simulation replays and can fail.
+
+use cetcd_sim::{
+    Flaw,
+    scenario::{self, Failure, Options},
+};
+
+#[test]
+fn nothing_goes_wrong_in_a_thousand_scenarios() {
+    // `make sim` runs a hundred thousand.
+    match scenario::run_all(0..1000, Options::default()) {
+        Ok(all) => {
+            println!("{all:?}");
+            assert_eq!(all.scenarios, 1000);
+            // What is explored must not shrink unnoticed.
+            assert!(all.created > 1250 && all.changed > 500 && all.crashes > 2500, "{all:?}");
+        }
+        Err(failure) => panic!("{failure}"),
+    }
+}
+
+#[test]
+fn the_password_of_a_cancelled_task_still_lets_the_next_control_plane_in() {
+    let trace = scenario::run(66605, Options { trace: true, ..Options::default() }).unwrap().trace.join("\n");
+    assert!(trace.contains("is turned on by hand") && trace.contains("is cancelled"), "the seed is another story now");
+}
+
+#[test]
+fn the_same_seed_is_the_same_story() {
+    let options = Options { trace: true, ..Options::default() };
+    for seed in [1, 7, 1234, u64::MAX] {
+        let (first, second) = (scenario::run(seed, options).unwrap(), scenario::run(seed, options).unwrap());
+        assert_eq!(first.trace, second.trace);
+        assert_eq!(first, second);
+    }
+}
+
+#[test]
+fn other_seeds_are_other_stories() {
+    let hash = |seed| scenario::run(seed, Options::default()).unwrap().hash;
+    assert_ne!(hash(1), hash(2));
+}
+
+/// The first failure of a world with this flaw.
+fn caught(flaw: Flaw) -> Failure {
+    let failure = scenario::run_all(0..2000, Options { flaw, trace: false }).expect_err("the flaw is not noticed");
+    assert!(failure.to_string().contains(&format!("--seed {}", failure.seed)), "{failure}");
+    *failure
+}
+
+#[test]
+fn a_runtime_that_always_founds_a_cluster_is_caught() {
+    let failure = caught(Flaw::AlwaysNew);
+    assert!(failure.violations[0].contains("as new although a cluster ID is recorded"), "{failure}");
+}
+
+#[test]
+fn a_store_that_ignores_conditions_is_caught() {
+    // Where there are backups, one that is never taken may be noticed first.
+    let without_backups = (1..600).filter(|seed| seed % 10 != 0);
+    let options = Options { flaw: Flaw::BlindTransactions, trace: false };
+    let failure = without_backups.map(|seed| scenario::run(seed, options)).find_map(Result::err).unwrap();
+    assert!(!failure.violations[0].contains("still not so"), "{failure}");
+}
+
+#[test]
+fn a_runtime_that_does_not_stop_members_is_caught() {
+    let failure = caught(Flaw::IgnoresStop);
+    assert!(failure.violations[0].contains("still not so that everything is"), "{failure}");
+}
+
+#[test]
+fn a_store_that_keeps_secrets_of_the_deleted_is_caught() {
+    let failure = caught(Flaw::KeepsSecrets);
+    assert!(failure.violations[0].contains("is forgotten while records of it are left"), "{failure}");
+}
+
+#[test]
+fn an_installation_that_never_succeeds_is_reported_with_its_reason() {
+    let failure = caught(Flaw::NoVersions);
+    assert!(failure.violations[0].contains("still not so that"), "{failure}");
+}
+
+#[test]
+fn a_runtime_that_does_not_see_lost_data_is_caught() {
+    let failure = caught(Flaw::HidesLoss);
+    // The runtime itself starts no member without the data that it had; but then nothing replaces that member.
+    assert!(failure.violations[0].contains("still not so that everything is"), "{failure}");
+}
+
+#[test]
+fn data_that_one_observation_did_not_find_is_not_lost_and_taking_it_for_lost_is_caught() {
+    let failure = caught(Flaw::OneObservationIsEnough);
+    assert!(failure.violations[0].contains("though its data is sound"), "{failure}");
+}
+
+#[test]
+fn data_that_cannot_be_read_is_not_lost_and_taking_it_for_lost_is_caught() {
+    let failure = caught(Flaw::DoubtIsLoss);
+    assert!(failure.violations[0].contains("though its data is sound"), "{failure}");
+}

@@ -1,0 +1,37 @@
+//! An instance to begin with, and what follows it until something is so.
+
+use cetcd_core::{InstanceId, instance::Security};
+use cetcd_sim::{
+    Flaw, Schedule, Sim,
+    api::{self, Wanted},
+};
+use futures::executor::block_on;
+use serde_json::Value;
+
+/// A world that follows from `seed`, in which the creation of an instance of so many members was accepted.
+pub fn accepted(seed: u64, id: &str, size: u8) -> (Sim, Schedule, InstanceId) {
+    let sim = Sim::new(seed, Flaw::None, true);
+    let id = InstanceId::parse(id).unwrap();
+    let security = Security::default();
+    let wanted = Wanted { id: Some(id.clone()), size, old: false, security, password: false, backup_seconds: 3600 };
+    assert!(block_on(api::create(&sim.world(), &wanted)).unwrap().is_some());
+    (sim.clone(), Schedule::new(&sim), id)
+}
+
+/// Goes on until `done`, for as long as a person would wait.
+pub fn go_on_until(sim: &Sim, schedule: &mut Schedule, done: impl Fn(&Value) -> bool) {
+    for _ in 0..10_000 {
+        schedule.step();
+        if done(&sim.snapshot()) {
+            assert_eq!(sim.violations(), [""; 0]);
+            return;
+        }
+    }
+    panic!("it does not come to that:\n{}", last_lines(sim));
+}
+
+/// The end of what happened, for a failure.
+pub fn last_lines(sim: &Sim) -> String {
+    let lines = sim.trace_lines();
+    lines[lines.len().saturating_sub(60)..].join("\n")
+}
