@@ -173,7 +173,7 @@ def test_a_killed_member_is_healthy_again_within_two_seconds_and_no_write_is_los
                 writer.wait_for(20)
                 recovered(f"a {role} is killed", "it answers a linearizable read", times[-1], writer.gap)
         nothing_lost(writer, certificates)
-        print(f"{len(writer.failed)} writes were not acknowledged meanwhile")
+        print(f"it answered after {times} s; {len(writer.failed)} writes were not acknowledged meanwhile")
         assert max(times) <= HEALTHY_WITHIN, f"seconds from kill -9 of the {role} to its own linearizable read: {times}"
         until("all members are Running", lambda instance=instance: {m["Status"] for m in described(api, instance)["Members"]} == {"Running"})
         one_cluster(server, instance, 3, certificates)
