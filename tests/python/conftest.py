@@ -32,7 +32,7 @@ def pytest_report_header():
 def pytest_collection_modifyitems(config, items):
     """For several workers: tests that share a server stay together, and what took longest the last time begins first.
 
-    A test that never ran here counts with a third of its time limit.
+    A test that never ran here counts with what it is marked to wait, or else with a tenth of its time limit.
     """
     if "PYTEST_XDIST_WORKER" not in os.environ:
         return
@@ -43,8 +43,8 @@ def pytest_collection_modifyitems(config, items):
     for item, group in together.items():
         if group == item.path.name:
             item.add_marker(pytest.mark.xdist_group(group))
-        marker = item.get_closest_marker("timeout")
-        seconds[group] += known.get(item.nodeid, (marker.args[0] if marker else 60) / 3)
+        waits, limit = item.get_closest_marker("waits"), item.get_closest_marker("timeout")
+        seconds[group] += known.get(item.nodeid, waits.args[0] if waits else (limit.args[0] if limit else 60) / 10)
     items.sort(key=lambda item: seconds[together[item]], reverse=True)
 
 

@@ -93,6 +93,7 @@ def test_certificates_are_renewed_in_time_without_a_restart_and_without_a_refuse
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.waits(105)
 def test_a_control_plane_that_was_away_until_all_had_ended_renews_and_goes_on(short_lived_server, version, tmp_path):
     server = short_lived_server
     instance, etcd, certificates = made(server, version, tmp_path)

@@ -181,6 +181,7 @@ def a_follower(server, instance, certificates):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(400)
+@pytest.mark.waits(60)
 def test_a_follower_whose_database_was_changed_is_quarantined_and_replaced(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path)
@@ -225,6 +226,7 @@ def test_a_follower_whose_database_was_changed_is_quarantined_and_replaced(own_s
 
 @pytest.mark.e2e
 @pytest.mark.timeout(300)
+@pytest.mark.waits(75)
 def test_a_frozen_member_is_started_again(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path)
@@ -244,6 +246,7 @@ def test_a_frozen_member_is_started_again(own_server, version, tmp_path):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(400)
+@pytest.mark.waits(200)
 def test_the_only_member_is_started_again_when_it_is_frozen(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, size=1)
