@@ -1,14 +1,14 @@
 # Every target is a script in scripts/: read that one. `make` alone says what there is.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down test e2e e2e-remote kubernetes lint bench scale recovery sim versions console pictures dist docs
+.PHONY: help up down test e2e e2e-remote e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 
 help:  ## this list
 	@echo 'cetcd: a managed etcd service that you run yourself'
 	@echo
-	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1|/p' $(MAKEFILE_LIST) | awk -F '|' '{ printf "%-16s %s\n", $$1, $$2 }'
+	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1|/p' $(MAKEFILE_LIST) | awk -F '|' '{ printf "%-23s %s\n", $$1, $$2 }'
 	@echo
 	@echo 'CETCD_DATA_DIR (.cetcd here) and CETCD_LISTEN (127.0.0.1:8379) move what up and down work on.'
 
@@ -26,6 +26,15 @@ e2e:  ## only the official clients against the built server, in their long forms
 
 e2e-remote:  ## the official clients against a server whose members run under an agent, in another process
 	@scripts/test --remote
+
+e2e-kubernetes:  ## members as pods on a real Kubernetes with three nodes: lives, faults, the chart (as root)
+	@scripts/e2e-kubernetes
+
+kubernetes-up:  ## start that Kubernetes, with the images of cetcd and etcd (as root)
+	@scripts/e2e-kubernetes --up
+
+kubernetes-down:  ## end it, and remove all that it held
+	@scripts/bed/bed down
 
 kubernetes:  ## clusters under a real API server of Kubernetes: changes, deaths, restores (builds it first)
 	@scripts/kubernetes
@@ -47,6 +56,8 @@ sim:  ## 100,000 seeded lives of instances against the real controller and plann
 
 dist:  ## pack a release: a tarball, a package for Debian and Ubuntu with its service, an OCI image, an SBOM
 	@scripts/dist
+
+image: dist  ## the same; the image is target/dist/*.oci.tar
 
 docs:  ## write the reference pages from the code, and build the site in target/site
 	@bash -c '. scripts/lib.sh && need_cargo && build_server' && scripts/docs && scripts/docs --site target/site

@@ -1,6 +1,7 @@
 // Command clients puts keys through one endpoint by 24 of etcd's official Go clients at once, until SIGTERM. It prints each
 // put that failed, how long the slowest took, and the counts last. Arguments: the endpoint, the CA, the certificate and its key.
-// tests/python/test_go_clients.py runs it.
+// A fifth argument is a deadline for each put; the clients then also give up a connection whose peer is gone.
+// tests/python/test_go_clients.py and test_nodes.py run it.
 package main
 
 import (
@@ -41,6 +42,15 @@ func main() {
 		Logger:      zap.NewNop(),
 		TLS:         &tls.Config{RootCAs: roots, Certificates: []tls.Certificate{pair}, MinVersion: tls.VersionTLS12},
 	}
+	deadline, pause := 10*time.Second, 5*time.Millisecond
+	if len(os.Args) > 5 {
+		if deadline, err = time.ParseDuration(os.Args[5]); err != nil {
+			log.Fatal(err)
+		}
+		config.DialKeepAliveTime, config.DialKeepAliveTimeout = 10*time.Second, 4*time.Second
+		// The nodes of Kubernetes share this machine.
+		pause = 200 * time.Millisecond
+	}
 	stopped, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
 	defer stop()
 	var done, failed, slowest atomic.Int64
@@ -56,7 +66,7 @@ func main() {
 			defer client.Close()
 			for count := 0; stopped.Err() == nil; count++ {
 				begun := time.Now()
-				limited, cancel := context.WithTimeout(context.Background(), 10*time.Second)
+				limited, cancel := context.WithTimeout(context.Background(), deadline)
 				_, err := client.Put(limited, name, strconv.Itoa(count))
 				cancel()
 				took := time.Since(begun).Milliseconds()
@@ -68,7 +78,7 @@ func main() {
 				} else {
 					done.Add(1)
 				}
-				time.Sleep(5 * time.Millisecond)
+				time.Sleep(pause)
 			}
 		}(fmt.Sprintf("go/%02d", number))
 	}

@@ -36,7 +36,7 @@ def pytest_collection_modifyitems(config, items):
     """
     if "PYTEST_XDIST_WORKER" not in os.environ:
         return
-    shared = {"server", "patient_server", "shell", "packed", "killed", "open_server"}
+    shared = {"server", "patient_server", "shell", "packed", "killed", "open_server", "three", "kube"}
     together = {item: item.path.name if shared & set(item.fixturenames) else item.nodeid for item in items}
     known = durations.known(config.getoption("--e2e"))
     seconds = Counter()

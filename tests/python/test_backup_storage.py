@@ -8,6 +8,7 @@ from support.etcd import Client, etcdctl
 from support.members import made
 from support.server import Server
 from support.storage import Storage, away_for
+from support.store import never_due
 from support.waiting import until
 from test_backups import backups, edit, held, one, quiet, taken, three_with_data
 
@@ -76,15 +77,15 @@ def test_a_storage_that_dies_amid_a_run_of_retention_keeps_what_is_to_be_kept(bu
     quiet(api, instance)
     with Client(etcd["Endpoint"], certificates) as client:
         client.put("kept/a", "1")
-    settings = {"BackupInterval": 31_536_000, "MaxBackupCount": 100}
-    api.call("CreateEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "yearly", "BackupSettings": settings})
     names = [f"run-{turn:02}" for turn in range(12 if e2e else 6)]
     for name in names:
         taken(api, instance, name)
     until("the last is proved", lambda: one(api, instance, names[-1])["ProofState"] == "passed", 240, 0.2)
+    settings = {"BackupInterval": 31_536_000, "MaxBackupCount": 100}
+    api.call("CreateEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "yearly", "BackupSettings": settings})
     # As if the policy had taken them: its own runs are at least a minute apart.
     server.kill()
-    edit(server, f"/policies/{instance}/yearly", lambda record: record.update({"last_slot": "2100-01-01T00:00:00Z"}))
+    never_due(server, instance, "yearly")
     for name in names:
         edit(server, f"/snapshots/{instance}/{name}", lambda record: record.update({"origin": {"kind": "policy", "policy": "yearly"}}))
     server.start()

@@ -15,7 +15,7 @@ from support.files import below
 from support.life import credentials_of, described, refused, wait_until_gone
 from support.members import health, made, member_processes
 from support.server import VERSIONS
-from support.store import edit
+from support.store import edit, never_due
 from support.waiting import until
 
 MEGABYTE = 1_000_000
@@ -415,7 +415,7 @@ def test_killing_serve_amid_a_run_of_retention_keeps_what_is_to_be_kept(own_serv
     settings = {"BackupInterval": 31_536_000, "MaxBackupCount": 100}
     api.call("CreateEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "yearly", "BackupSettings": settings})
     server.kill()
-    edit(server, f"/policies/{instance}/yearly", lambda record: record.update({"last_slot": "2100-01-01T00:00:00Z"}))
+    never_due(server, instance, "yearly")
     server.start()
     api = Sdk(server)
     names = [f"run-{turn:02}" for turn in range(12 if e2e else 6)]

@@ -14,6 +14,7 @@ from test_other_sdks import prepared
 
 # What builds the whole project or runs these tests. `make test` is what runs them; `make up` is tried in a fresh clone.
 NOT_HERE = ("make up", "make test")
+ON_KUBERNETES = ("helm ", "kubectl ")  # test_chart.py types these
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 
 
@@ -114,7 +115,7 @@ def test_every_command_works_as_it_stands(shell, page):
         if language == "yaml":  # its first line names the file
             (shell.home / text.split()[1]).write_text(text)
     for line in commands(page):
-        if line in NOT_HERE or shell.without_prometheus and re.match(r"cetcd prometheus (attach|get|detach|delete)", line):
+        if line in NOT_HERE or line.startswith(ON_KUBERNETES) or shell.without_prometheus and re.match(r"cetcd prometheus (attach|get|detach|delete)", line):
             continue
         shell.type(line)
 

@@ -10,11 +10,14 @@ use jiff::Timestamp;
 use crate::Error;
 
 /// The authority, PEM.
-const CA: &str = "ca.pem";
+pub const CA: &str = "ca.pem";
 /// What this side presents, PEM.
-const CERTIFICATE: &str = "tls.pem";
+pub const CERTIFICATE: &str = "tls.pem";
 /// The private key of that, PEM.
-const KEY: &str = "tls.key";
+pub const KEY: &str = "tls.key";
+
+/// The common name of the control plane. An agent's own certificate has none, and so opens no other agent.
+pub const CALLER: &str = "cetcd";
 
 /// The folder of the agent's side.
 pub const AGENT: &str = "agent";
@@ -26,7 +29,7 @@ pub const CONTROL_PLANE: &str = "control-plane";
 pub fn issue(dir: &Path, address: IpAddr, now: Timestamp) -> Result<(), Error> {
     let authority = Authority::create("cetcd agent", now, cetcd_pki::LEAF_LIFE)?;
     let agent = authority.issue_server(&LeafRequest::new(now).ips([address]))?;
-    let control_plane = authority.issue_client("cetcd", now, cetcd_pki::LEAF_LIFE)?;
+    let control_plane = authority.issue_client(CALLER, now, cetcd_pki::LEAF_LIFE)?;
     write(&dir.join(AGENT), &authority, &agent)?;
     write(&dir.join(CONTROL_PLANE), &authority, &control_plane)
 }

@@ -1,23 +1,18 @@
 //! The control plane's side.
 
+mod contract;
+
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     net::SocketAddr,
     path::Path,
     sync::{Arc, Mutex, PoisonError, Weak},
     time::Duration,
 };
 
-use async_trait::async_trait;
 use bytes::Bytes;
-use cetcd_core::{
-    EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
-    disk::Disk,
-    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
-    observed::MemberData,
-};
-use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software, Stop};
+use cetcd_core::{InstanceId, epoch::Leadership};
+use cetcd_runtime::{Error, NewData, PlainSnapshot, Traffic};
 use futures::TryStreamExt;
 use http_body_util::{BodyExt, Full, StreamBody, combinators::BoxBody};
 use hyper::{
@@ -25,18 +20,23 @@ use hyper::{
     body::{Frame, Incoming},
     http::request::Builder,
 };
-use hyper_rustls::{HttpsConnector, HttpsConnectorBuilder};
+use hyper_rustls::{FixedServerNameResolver, HttpsConnector, HttpsConnectorBuilder};
 use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::{TokioExecutor, TokioTimer},
 };
+use rustls::{ClientConfig, pki_types::ServerName};
 use serde::{Serialize, de::DeserializeOwned};
-use tokio::{fs::File, sync::broadcast, time::timeout};
+use tokio::{
+    fs::File,
+    sync::{broadcast, watch},
+    time::timeout,
+};
 use tokio_util::io::ReaderStream;
 
 use crate::{
     certificates,
-    protocol::{BEAT, CALL, CHANGES, Call, DATA, MAKE_DATA, MakeData, RESTORE_TEST, TEST},
+    protocol::{CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData},
 };
 
 /// How long a connection may take to come about.
@@ -44,37 +44,92 @@ const CONNECT: Duration = Duration::from_secs(3);
 /// Making data takes at most as long as etcd's tool may.
 const MAKING: Duration = Duration::from_secs(35 * 60);
 /// How soon an agent that was lost is looked for again.
-const AGAIN: Duration = Duration::from_millis(500);
+const AGAIN: Duration = Duration::from_millis(250);
 /// How many ends are kept for a receiver.
 const KEPT: usize = 4096;
+/// How long the agent of a host may say nothing. No other machine can take its place, so there is no hurry.
+const HOST_TIMEOUT: Duration = Duration::from_secs(15);
+/// How often it is asked what went through its endpoints.
+const TRAFFIC_EVERY: Duration = Duration::from_secs(2);
 
 type Body = BoxBody<Bytes, std::io::Error>;
 
-/// The members and the versions of etcd behind an agent.
-pub struct RemoteMembers {
+/// An agent, and how it is asked.
+pub struct Target {
+    /// Where it listens.
+    pub address: SocketAddr,
+    /// What its certificate has to be for.
+    pub name: ServerName<'static>,
+    /// What is trusted and presented.
+    pub tls: ClientConfig,
+    /// It counts as lost when it has said nothing for so long; at least a second.
+    pub timeout: Duration,
+    /// Gives the epoch of each call.
+    pub leadership: Arc<dyn Leadership>,
+    /// Gets the instances of which a process ended; all that were observed when the agent is lost or found.
+    pub changes: broadcast::Sender<InstanceId>,
+}
+
+/// The members, endpoints and versions of etcd behind an agent.
+pub struct Remote {
     address: SocketAddr,
     client: Client<HttpsConnector<HttpConnector>, Body>,
+    leadership: Arc<dyn Leadership>,
     changes: broadcast::Sender<InstanceId>,
     /// The instances that were observed: after the agent was away, any of them may have changed.
     observed: Mutex<BTreeSet<InstanceId>>,
+    /// Why its heartbeat is missing, while it is.
+    lost: watch::Sender<Option<Error>>,
+    traffic: Mutex<BTreeMap<InstanceId, Traffic>>,
 }
 
-impl RemoteMembers {
-    /// The agent at `address`, which the certificates in `certificates` let in. It need not be there yet.
-    pub fn new(address: SocketAddr, certificates: &Path) -> Result<Arc<Self>, crate::Error> {
+impl Remote {
+    /// The agent of a host at `address`, which the certificates in `certificates` let in. It need not be there yet.
+    pub fn host(
+        address: SocketAddr,
+        certificates: &Path,
+        leadership: Arc<dyn Leadership>,
+    ) -> Result<Arc<Self>, crate::Error> {
         let files = certificates::files(certificates);
-        let tls = files.client(&files.read()?)?;
+        let (tls, changes) = (files.client(&files.read()?)?, broadcast::Sender::new(KEPT));
+        let remote =
+            Self::new(Target { address, name: address.ip().into(), tls, timeout: HOST_TIMEOUT, leadership, changes });
+        tokio::spawn(count_traffic(Arc::downgrade(&remote)));
+        Ok(remote)
+    }
+
+    /// Any agent. It is followed for as long as the answer is kept.
+    pub fn new(target: Target) -> Arc<Self> {
+        let Target { address, name, tls, timeout, leadership, changes } = target;
         let mut tcp = HttpConnector::new();
         tcp.enforce_http(false);
         tcp.set_nodelay(true);
         tcp.set_connect_timeout(Some(CONNECT));
+        let connector = HttpsConnectorBuilder::new().with_tls_config(tls).https_only();
         let connector =
-            HttpsConnectorBuilder::new().with_tls_config(tls).https_only().enable_http1().wrap_connector(tcp);
+            connector.with_server_name_resolver(FixedServerNameResolver::new(name)).enable_http1().wrap_connector(tcp);
         let client = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
-        let changes = broadcast::Sender::new(KEPT);
-        let members = Arc::new(Self { address, client, changes, observed: Mutex::default() });
-        tokio::spawn(follow(Arc::downgrade(&members)));
-        Ok(members)
+        let (observed, traffic, lost) = (Mutex::default(), Mutex::default(), watch::Sender::new(None));
+        let remote = Arc::new(Self { address, client, leadership, changes, observed, lost, traffic });
+        tokio::spawn(follow(Arc::downgrade(&remote), timeout));
+        remote
+    }
+
+    /// An error while the agent's heartbeat is missing: a call would wait in vain.
+    pub fn require_heartbeat(&self) -> Result<(), Error> {
+        self.lost.borrow().clone().map_or(Ok(()), Err)
+    }
+
+    /// Lets the agent make data of a snapshot, whose file stays for other agents.
+    pub async fn send_data(
+        &self,
+        instance: &InstanceId,
+        from: &PlainSnapshot,
+        members: &[NewData],
+    ) -> Result<(), Error> {
+        let (version, raise_by) = (from.version.clone(), from.raise_by);
+        let wanted = MakeData { instance: instance.clone(), version, raise_by, members: members.to_vec() };
+        self.send_snapshot(DATA, MAKE_DATA, &wanted, &from.file).await
     }
 
     fn unreachable(&self, reason: impl ToString) -> Error {
@@ -83,6 +138,14 @@ impl RemoteMembers {
 
     fn request(&self, path: &str) -> Builder {
         Request::builder().uri(format!("https://{}{path}", self.address))
+    }
+
+    fn post(&self, path: &str) -> Builder {
+        let request = self.request(path).method("POST");
+        match self.leadership.epoch().and_then(|epoch| serde_json::to_string(&epoch).ok()) {
+            Some(epoch) => request.header(EPOCH, epoch),
+            None => request,
+        }
     }
 
     /// Sends a request; an answer that is none of the agent's is an error.
@@ -116,13 +179,19 @@ impl RemoteMembers {
             serde_json::from_slice::<Result<T, Error>>(&answer).map_err(|error| self.unreachable(error))?
         };
         let late = |_| self.unreachable(format!("nothing came within {} s", longest.as_secs()));
-        timeout(longest, result).await.map_err(late)?
+        let mut lost = self.lost.subscribe();
+        let is_lost = async { while lost.changed().await.is_ok() && lost.borrow().is_none() {} };
+        tokio::select! {
+            biased;
+            result = timeout(longest, result) => result.map_err(late)?,
+            () = is_lost => Err(self.require_heartbeat().err().unwrap_or_else(|| self.unreachable("it was lost for a moment"))),
+        }
     }
 
     async fn call<T: DeserializeOwned>(&self, call: Call) -> Result<T, Error> {
         let body = serde_json::to_vec(&call).map_err(|error| self.unreachable(error))?;
         let body = Full::new(Bytes::from(body)).map_err(|never| match never {}).boxed();
-        self.result(self.request(CALL).method("POST").body(body), call.longest()).await
+        self.result(self.post(CALL).body(body), call.longest()).await
     }
 
     /// Sends a plain snapshot to `path`, with what is to be done with it in `header`.
@@ -138,155 +207,63 @@ impl RemoteMembers {
         let job = serde_json::to_string(job).map_err(|error| self.unreachable(error))?;
         let file = File::open(file).await.map_err(unreadable)?;
         let body = StreamBody::new(ReaderStream::with_capacity(file, 256 * 1024).map_ok(Frame::data)).boxed();
-        self.result(self.request(path).method("POST").header(header, job).body(body), MAKING).await
+        self.result(self.post(path).header(header, job).body(body), MAKING).await
     }
 
-    /// Passes on which instances changed, for as long as the agent says so.
-    async fn listen(&self) -> Result<(), Error> {
-        let nothing = Full::default().map_err(|never| match never {}).boxed();
-        let mut lines = self.ask(self.request(CHANGES).body(nothing)).await?.into_body();
-        // From here on no end is missed; those before are found by observing.
-        let observed = self.observed.lock().unwrap_or_else(PoisonError::into_inner).clone();
-        for instance in observed {
-            let _ = self.changes.send(instance);
+    /// Notes that the agent is lost or found. From a heartbeat on no end is missed; those before are found by observing.
+    fn set_lost(&self, why: Option<Error>) {
+        let is_lost = why.is_some();
+        let is_news = self.lost.send_if_modified(|lost| std::mem::replace(lost, why).is_some() != is_lost);
+        if is_news || !is_lost {
+            for instance in self.observed.lock().unwrap_or_else(PoisonError::into_inner).iter() {
+                // There may be no receiver.
+                let _ = self.changes.send(instance.clone());
+            }
         }
+    }
+
+    /// Passes on which instances changed, for as long as the agent says so and anything else holds this.
+    async fn listen(self: &Arc<Self>, longest: Duration) -> Result<(), Error> {
+        let late = |_| self.unreachable("its heartbeat is missing");
+        let nothing = Full::default().map_err(|never| match never {}).boxed();
+        let mut lines =
+            timeout(longest, self.ask(self.request(CHANGES).body(nothing))).await.map_err(late)??.into_body();
+        self.set_lost(None);
         let mut rest = Vec::new();
-        loop {
-            let frame = timeout(BEAT * 3, lines.frame()).await.map_err(|_| self.unreachable("it fell silent"))?;
-            let Some(frame) = frame else { return Ok(()) };
+        while Arc::strong_count(self) > 1
+            && let Some(frame) = timeout(longest, lines.frame()).await.map_err(late)?
+        {
             let frame = frame.map_err(|error| self.unreachable(error))?;
             rest.extend_from_slice(frame.data_ref().map_or(&[], |data| &data[..]));
             while let Some(end) = rest.iter().position(|byte| *byte == b'\n') {
                 let line: Vec<u8> = rest.drain(..=end).collect();
                 if let Some(instance) = std::str::from_utf8(&line[..end]).ok().and_then(InstanceId::parse) {
-                    // No one may be waiting.
                     let _ = self.changes.send(instance);
                 }
             }
         }
+        Ok(())
     }
 }
 
-async fn follow(members: Weak<RemoteMembers>) {
-    let mut reported = false;
-    while let Some(members) = members.upgrade() {
-        match members.listen().await {
-            Ok(()) => reported = false,
-            Err(error) if !reported => {
-                tracing::warn!("{error}; members go on, and are not looked after until it is back");
-                reported = true;
+async fn follow(remote: Weak<Remote>, longest: Duration) {
+    while let Some(remote) = remote.upgrade() {
+        if let Err(error) = remote.listen(longest).await {
+            if remote.require_heartbeat().is_ok() {
+                tracing::info!("{error}");
             }
-            Err(_) => {}
+            remote.set_lost(Some(error));
         }
-        drop(members);
+        drop(remote);
         tokio::time::sleep(AGAIN).await;
     }
 }
 
-#[async_trait]
-impl Members for RemoteMembers {
-    async fn place(
-        &self,
-        instance: &InstanceId,
-        ordinal: u32,
-        subnet_id: &str,
-        taken: &BTreeSet<SocketAddr>,
-    ) -> Result<Placement, Error> {
-        let (subnet, taken) = (subnet_id.to_owned(), taken.clone());
-        self.call(Call::Place { instance: instance.clone(), ordinal, subnet, taken }).await
-    }
-
-    async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error> {
-        self.call(Call::Ensure(Box::new(spec.clone()))).await
-    }
-
-    async fn put_certificates(
-        &self,
-        instance: &InstanceId,
-        ordinal: u32,
-        certificates: &MemberCertificates,
-    ) -> Result<(), Error> {
-        let certificates = Box::new(certificates.clone());
-        self.call(Call::PutCertificates { instance: instance.clone(), ordinal, certificates }).await
-    }
-
-    async fn stop(&self, instance: &InstanceId, ordinal: u32, stop: Stop) -> Result<(), Error> {
-        self.call(Call::Stop { instance: instance.clone(), ordinal, stop }).await
-    }
-
-    async fn remove(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
-        self.call(Call::Remove { instance: instance.clone(), ordinal }).await
-    }
-
-    async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {
-        self.call(Call::Examine { instance: instance.clone(), ordinal }).await
-    }
-
-    async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
-        self.call(Call::Log { instance: instance.clone(), ordinal, range }).await
-    }
-
-    async fn quarantine(&self, instance: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {
-        self.call(Call::Quarantine { instance: instance.clone(), ordinal, label: label.to_owned() }).await
-    }
-
-    async fn drop_quarantined(&self, instance: &InstanceId, name: &str) -> Result<(), Error> {
-        self.call(Call::DropQuarantined { instance: instance.clone(), name: name.to_owned() }).await
-    }
-
-    async fn make_data(&self, instance: &InstanceId, from: &PlainSnapshot, members: &[NewData]) -> Result<(), Error> {
-        let (version, raise_by) = (from.version.clone(), from.raise_by);
-        let wanted = MakeData { instance: instance.clone(), version, raise_by, members: members.to_vec() };
-        let made = self.send_snapshot(DATA, MAKE_DATA, &wanted, &from.file).await;
-        // Used up, as by any runtime.
-        if let Err(error) = tokio::fs::remove_file(&from.file).await {
-            tracing::warn!(file = %from.file.display(), %error, "the plain snapshot of a restore stays for now");
-        }
-        made
-    }
-
-    async fn swap_data(&self, instance: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error> {
-        self.call(Call::SwapData { instance: instance.clone(), ordinal, token: token.to_owned() }).await
-    }
-
-    async fn drop_replaced(&self, instance: &InstanceId) -> Result<(), Error> {
-        self.call(Call::DropReplaced { instance: instance.clone() }).await
-    }
-
-    async fn observe(&self, instance: &InstanceId) -> Result<MembersView, Error> {
-        self.observed.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.clone());
-        self.call(Call::Observe { instance: instance.clone() }).await
-    }
-
-    async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
-        self.observed.lock().unwrap_or_else(PoisonError::into_inner).remove(instance);
-        self.call(Call::Forget { instance: instance.clone() }).await
-    }
-
-    async fn disks(&self) -> Result<Vec<Disk>, Error> {
-        self.call(Call::Disks).await
-    }
-
-    fn changes(&self) -> broadcast::Receiver<InstanceId> {
-        self.changes.subscribe()
-    }
-}
-
-#[async_trait]
-impl Software for RemoteMembers {
-    async fn has(&self, version: &EtcdVersion) -> Result<bool, Error> {
-        self.call(Call::HasVersion(version.clone())).await
-    }
-
-    async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error> {
-        self.call(Call::EnsureVersion(version.clone())).await
-    }
-
-    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
-        self.send_snapshot(TEST, RESTORE_TEST, test, file).await
-    }
-
-    async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
-        self.call(Call::RaisesRevisions(version.clone())).await
+async fn count_traffic(remote: Weak<Remote>) {
+    while let Some(remote) = remote.upgrade() {
+        let traffic = remote.call(Call::Traffic).await.unwrap_or_default();
+        *remote.traffic.lock().unwrap_or_else(PoisonError::into_inner) = traffic;
+        drop(remote);
+        tokio::time::sleep(TRAFFIC_EVERY).await;
     }
 }

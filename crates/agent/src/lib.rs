@@ -1,21 +1,24 @@
 //! Members that run under an agent: in another process than the control plane, or on another machine.
 //!
 //! ```text
-//! controller ─► RemoteMembers ──mTLS──► agent ─► Members, Software (of its own machine) ─► etcd
+//! controller ─► Remote ──mTLS──► agent ─► Members, Endpoints, Software (of its own machine or pod) ─► etcd
 //! ```
 //!
-//! The agent does what it is asked, and decides nothing. Members go on without it and without the control plane.
+//! The agent does what the newest leader asks, and decides nothing. In a pod it also restarts a member that is meant to run.
 //!
 //! Both sides present a certificate of one authority that issues for nothing else: [`certificates`]. A holder of that of
 //! the control plane may do everything to every member, and read their keys.
 
 pub mod certificates;
 mod client;
+mod fence;
 mod protocol;
 mod server;
+mod supervisor;
 
-pub use client::RemoteMembers;
+pub use client::{Remote, Target};
 pub use server::{Agent, serve};
+pub use supervisor::Supervisor;
 
 /// Why an agent cannot be served, or asked.
 #[derive(Debug, thiserror::Error)]
@@ -50,5 +53,13 @@ impl Error {
     pub(crate) fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let doing = doing.into();
         move |source| Self::Io { doing, source }
+    }
+}
+
+/// What a file of the agent's own holds; `None` where there is none.
+fn read_json<T: serde::de::DeserializeOwned>(path: &std::path::Path) -> Result<Option<T>, Error> {
+    match std::fs::read(path).and_then(|text| Ok(serde_json::from_slice(&text)?)) {
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => Ok(None),
+        read => read.map_err(Error::io(format!("read {}", path.display()))),
     }
 }

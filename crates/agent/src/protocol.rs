@@ -13,7 +13,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     member::{LogRange, MemberCertificates, MemberSpec},
 };
-use cetcd_runtime::{NewData, Stop};
+use cetcd_runtime::{EndpointSpec, NewData, Stop};
 use serde::{Deserialize, Serialize};
 
 pub const CALL: &str = "/v1/call";
@@ -27,10 +27,13 @@ pub const MAKE_DATA: &str = "cetcd-make-data";
 /// The header with a [`RestoreTest`](cetcd_core::backup::RestoreTest).
 pub const RESTORE_TEST: &str = "cetcd-restore-test";
 
-/// How often an agent shows that it lives while nothing changes.
-pub const BEAT: Duration = Duration::from_secs(5);
+/// The header with the [`Epoch`](cetcd_core::epoch::Epoch) of a caller that leads.
+pub const EPOCH: &str = "cetcd-epoch";
 
-/// A method of [`Members`](cetcd_runtime::Members) or [`Software`](cetcd_runtime::Software), and what it is called with.
+/// How often an agent shows that it lives while nothing changes.
+pub const BEAT: Duration = Duration::from_millis(500);
+
+/// A method of the contract with a runtime, and what it is called with.
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Call {
@@ -51,6 +54,15 @@ pub enum Call {
     HasVersion(EtcdVersion),
     EnsureVersion(EtcdVersion),
     RaisesRevisions(EtcdVersion),
+    PlaceEndpoint { subnet: String, taken: BTreeSet<SocketAddr> },
+    PlacePublic { taken: BTreeSet<SocketAddr> },
+    EnsureEndpoint(EndpointSpec),
+    Pause { instance: InstanceId, longest: Duration, leaving: Option<SocketAddr> },
+    Resume { instance: InstanceId },
+    EndConnections { instance: InstanceId, revocations: u64 },
+    RemoveEndpoint { instance: InstanceId },
+    ObserveEndpoint { instance: InstanceId },
+    Traffic,
 }
 
 impl Call {
@@ -58,15 +70,51 @@ impl Call {
     /// version as long as its download.
     pub fn longest(&self) -> Duration {
         match self {
+            Self::Remove { .. }
+            | Self::Quarantine { .. }
+            | Self::DropQuarantined { .. }
+            | Self::SwapData { .. }
+            | Self::DropReplaced { .. }
+            | Self::Forget { .. }
+            | Self::EnsureVersion(_)
+            | Self::RaisesRevisions(_) => Duration::from_secs(15 * 60),
+            Self::Ensure(_) | Self::PutCertificates { .. } | Self::Stop { .. } => Duration::from_secs(60),
+            _ => Duration::from_secs(15),
+        }
+    }
+
+    /// What it does to an instance, for the journal; `None` where it does nothing to any, and so needs no leader.
+    pub fn change(&self) -> Option<String> {
+        let to_member =
+            |what: &str, instance: &InstanceId, ordinal: &u32| format!("{what} {}", instance.member_name(*ordinal));
+        Some(match self {
+            Self::Ensure(spec) => to_member("start", &spec.instance, &spec.ordinal),
+            Self::PutCertificates { instance, ordinal, .. } => to_member("put-certificates", instance, ordinal),
+            Self::Stop { instance, ordinal, .. } => to_member("stop", instance, ordinal),
+            Self::Remove { instance, ordinal } => to_member("remove", instance, ordinal),
+            Self::Quarantine { instance, ordinal, .. } => to_member("quarantine", instance, ordinal),
+            Self::SwapData { instance, ordinal, .. } => to_member("swap-data", instance, ordinal),
+            Self::DropQuarantined { instance, name } => format!("drop-quarantined {instance} {name}"),
+            Self::DropReplaced { instance } => format!("drop-replaced {instance}"),
+            Self::Forget { instance } => format!("forget {instance}"),
+            Self::EnsureEndpoint(spec) => format!("route {}", spec.instance),
+            Self::Pause { instance, .. } => format!("pause {instance}"),
+            Self::Resume { instance } => format!("resume {instance}"),
+            Self::EndConnections { instance, .. } => format!("end-connections {instance}"),
+            Self::RemoveEndpoint { instance } => format!("remove-route {instance}"),
             Self::Place { .. }
             | Self::Examine { .. }
             | Self::Log { .. }
             | Self::Observe { .. }
             | Self::Disks
-            | Self::HasVersion(_) => Duration::from_secs(15),
-            Self::Ensure(_) | Self::PutCertificates { .. } | Self::Stop { .. } => Duration::from_secs(60),
-            _ => Duration::from_secs(15 * 60),
-        }
+            | Self::HasVersion(_)
+            | Self::EnsureVersion(_)
+            | Self::RaisesRevisions(_)
+            | Self::PlaceEndpoint { .. }
+            | Self::PlacePublic { .. }
+            | Self::ObserveEndpoint { .. }
+            | Self::Traffic => return None,
+        })
     }
 }
 

@@ -1,11 +1,14 @@
 //! The agent's side: does for the control plane what a runtime of this machine can.
 
-use std::{convert::Infallible, io, path::PathBuf, sync::Arc};
+use std::{convert::Infallible, io, path::PathBuf, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cetcd_core::backup::{RestoreFindings, RestoreTest};
+use cetcd_core::{
+    backup::{RestoreFindings, RestoreTest},
+    epoch::Epoch,
+};
 use cetcd_pki::tls::{self, CertificateDer};
-use cetcd_runtime::{Error, Members, PlainSnapshot, Software};
+use cetcd_runtime::{Endpoints, Error, Members, PlainSnapshot, Software};
 use futures::stream;
 use http_body_util::{BodyExt, Full, Limited, StreamBody, combinators::BoxBody};
 use hyper::{
@@ -21,17 +24,20 @@ use tokio::{
     sync::{broadcast::error::RecvError, watch},
     time::timeout,
 };
-use tracing::info;
+use tracing::{info, warn};
 
 use crate::{
-    certificates,
-    protocol::{BEAT, CALL, CHANGES, Call, DATA, MAKE_DATA, MakeData, RESTORE_TEST, TEST},
+    Supervisor, certificates,
+    fence::Fence,
+    protocol::{BEAT, CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData, RESTORE_TEST, TEST},
 };
 
 /// Connections at a time; more wait.
 const MOST_CONNECTIONS: usize = 1024;
 /// A call has the certificates of one member at most, or all addresses that are taken.
 const MOST_BYTES: usize = 8 << 20;
+/// How often its certificates are read, which may have been renewed.
+const RELOAD_EVERY: Duration = Duration::from_secs(30);
 
 type Body = BoxBody<Bytes, Infallible>;
 
@@ -39,12 +45,18 @@ type Body = BoxBody<Bytes, Infallible>;
 pub struct Agent {
     /// Runs the members of this machine.
     pub members: Arc<dyn Members>,
+    /// Lets clients in.
+    pub endpoints: Arc<dyn Endpoints>,
+    /// Restarts the member of a pod; absent on a host, where the control plane does.
+    pub supervisor: Option<Arc<Supervisor>>,
     /// Brings versions of etcd to this machine.
     pub software: Arc<dyn Software>,
     /// Its side of the [`certificates`].
     pub certificates: PathBuf,
     /// Where snapshots are that become data, on the disk of the members' data. Nothing else may be there.
     pub work_dir: PathBuf,
+    /// Where the newest epoch and the journal are kept. It exists.
+    pub state_dir: PathBuf,
 }
 
 /// Serves until `shutdown` is ready. Members go on.
@@ -61,20 +73,27 @@ pub async fn serve(
     let mut private = tokio::fs::DirBuilder::new();
     private.recursive(true).mode(0o700).create(&agent.work_dir).await.map_err(crate::Error::io(doing()))?;
     let files = certificates::files(&agent.certificates);
-    let (_, config) = watch::channel(Arc::new(files.server(&files.read()?)?));
+    let (renew, config) = watch::channel(Arc::new(files.server(&files.read()?)?));
     info!(listen = ?listener.local_addr().ok(), "the agent serves");
-    let agent = Arc::new(agent);
-    let service_of = move |_: &CertificateDer<'_>| {
-        let agent = Arc::clone(&agent);
+    let (fence, agent) = (Arc::new(Fence::open(&agent.state_dir)?), Arc::new(agent));
+    let service_of = move |certificate: &CertificateDer<'_>| {
+        cetcd_pki::common_name(certificate).filter(|name| name == certificates::CALLER)?;
+        let (agent, fence) = (Arc::clone(&agent), Arc::clone(&fence));
         Some(service_fn(move |request: Request<Incoming>| {
             let gives_way = request.uri().path() == TEST;
-            let answer = Arc::clone(&agent).answer(request);
+            let answer = Arc::clone(&agent).answer(Arc::clone(&fence), request);
             let failed = |error| refused(StatusCode::INTERNAL_SERVER_ERROR, &format!("the agent failed: {error}"));
             // By a task: what was begun on a member is not cut off where the control plane no longer waits for it.
             async move { Ok(if gives_way { answer.await } else { tokio::spawn(answer).await.unwrap_or_else(failed) }) }
         }))
     };
-    tls::serve(listener, MOST_CONNECTIONS, config, service_of, shutdown).await;
+    let mut serving = std::pin::pin!(tls::serve(listener, MOST_CONNECTIONS, config, service_of, shutdown));
+    while timeout(RELOAD_EVERY, &mut serving).await.is_err() {
+        match files.read().and_then(|contents| files.server(&contents)) {
+            Ok(config) => drop(renew.send_replace(Arc::new(config))),
+            Err(error) => warn!("the agent keeps the certificates that it has: {error}"),
+        }
+    }
     Ok(())
 }
 
@@ -92,13 +111,17 @@ fn result<T: Serialize>(result: Result<T, Error>) -> Response<Body> {
     }
 }
 
-/// What is to be done with the snapshot in the request's body.
-fn job<T: DeserializeOwned>(request: &Request<Incoming>, header: &str) -> Option<T> {
-    serde_json::from_slice(request.headers().get(header)?.as_bytes()).ok()
+/// What a header says in JSON.
+fn header<T: DeserializeOwned>(request: &Request<Incoming>, name: &str) -> Option<T> {
+    serde_json::from_slice(request.headers().get(name)?.as_bytes()).ok()
 }
 
 impl Agent {
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+    async fn answer(self: Arc<Self>, fence: Arc<Fence>, request: Request<Incoming>) -> Response<Body> {
+        let epoch = header(&request, EPOCH);
+        if let Some(epoch) = epoch {
+            fence.hear(epoch).await;
+        }
         match (request.method(), request.uri().path()) {
             (&Method::POST, CALL) => {
                 let body = Limited::new(request.into_body(), MOST_BYTES).collect().await;
@@ -107,16 +130,16 @@ impl Agent {
                     Err(error) => return refused(StatusCode::BAD_REQUEST, &error.to_string()),
                 };
                 match serde_json::from_slice(&body) {
-                    Ok(call) => self.call(call).await,
+                    Ok(call) => self.admit(call, &fence, epoch).await.unwrap_or_else(|error| result::<()>(Err(error))),
                     // What it says may quote a key.
                     Err(_) => refused(StatusCode::BAD_REQUEST, "this agent does not know that call; is it older?"),
                 }
             }
-            (&Method::POST, DATA) => match job(&request, MAKE_DATA) {
-                Some(wanted) => result(self.make_data(wanted, request.into_body()).await),
+            (&Method::POST, DATA) => match header(&request, MAKE_DATA) {
+                Some(wanted) => result(self.make_data(wanted, request.into_body(), &fence, epoch).await),
                 None => refused(StatusCode::BAD_REQUEST, "it does not say what data is to be made"),
             },
-            (&Method::POST, TEST) => match job(&request, RESTORE_TEST) {
+            (&Method::POST, TEST) => match header(&request, RESTORE_TEST) {
                 Some(test) => result(self.test_restore(&test, request.into_body()).await),
                 None => refused(StatusCode::BAD_REQUEST, "it does not say what the snapshot has to hold"),
             },
@@ -125,8 +148,18 @@ impl Agent {
         }
     }
 
+    async fn admit(&self, call: Call, fence: &Fence, epoch: Option<Epoch>) -> Result<Response<Body>, Error> {
+        let Some(change) = call.change() else { return Ok(self.call(call).await) };
+        let _term = fence.admit(epoch, &change).await?;
+        let _intent = match &self.supervisor {
+            Some(supervisor) => supervisor.note(&call).await,
+            None => None,
+        };
+        Ok(self.call(call).await)
+    }
+
     async fn call(&self, call: Call) -> Response<Body> {
-        let (members, software) = (&self.members, &self.software);
+        let Self { members, endpoints, software, .. } = self;
         match call {
             Call::Place { instance, ordinal, subnet, taken } => {
                 result(members.place(&instance, ordinal, &subnet, &taken).await)
@@ -151,6 +184,17 @@ impl Agent {
             Call::HasVersion(version) => result(software.has(&version).await),
             Call::EnsureVersion(version) => result(software.ensure(&version).await),
             Call::RaisesRevisions(version) => result(software.raises_revisions(&version).await),
+            Call::PlaceEndpoint { subnet, taken } => result(endpoints.place(&subnet, &taken).await),
+            Call::PlacePublic { taken } => result(endpoints.place_public(&taken).await),
+            Call::EnsureEndpoint(spec) => result(endpoints.ensure(&spec).await),
+            Call::Pause { instance, longest, leaving } => result(endpoints.pause(&instance, longest, leaving).await),
+            Call::Resume { instance } => result(endpoints.resume(&instance).await),
+            Call::EndConnections { instance, revocations } => {
+                result(endpoints.end_connections(&instance, revocations).await)
+            }
+            Call::RemoveEndpoint { instance } => result(endpoints.remove(&instance).await),
+            Call::ObserveEndpoint { instance } => result(endpoints.observe(&instance).await),
+            Call::Traffic => result(Ok(endpoints.traffic())),
         }
     }
 
@@ -178,17 +222,25 @@ impl Agent {
         self.software.test_restore(&self.receive(body).await?, test).await
     }
 
-    async fn make_data(&self, wanted: MakeData, body: Incoming) -> Result<(), Error> {
+    async fn make_data(
+        &self,
+        wanted: MakeData,
+        body: Incoming,
+        fence: &Fence,
+        epoch: Option<Epoch>,
+    ) -> Result<(), Error> {
         let path = self.receive(body).await?;
         let MakeData { instance, version, raise_by, members } = wanted;
+        // Only now: a leader that is paused while it sends must not keep the next one out.
+        let _term = fence.admit(epoch, &format!("make-data {instance}")).await?;
         let from = PlainSnapshot { file: path.to_path_buf(), version, raise_by };
         self.members.make_data(&instance, &from, &members).await
     }
 
     /// A line for each instance of which a process ends. It ends where one was missed: then the control plane observes all.
     fn changes(&self) -> Response<Body> {
-        let lines = stream::unfold(self.members.changes(), |mut changes| async {
-            let line = match timeout(BEAT, changes.recv()).await {
+        let lines = stream::unfold([self.members.changes(), self.endpoints.changes()], |mut changes| async {
+            let line = match timeout(BEAT, cetcd_runtime::next_change(&mut changes)).await {
                 Ok(Ok(instance)) => format!("{instance}\n"),
                 Err(_) => "\n".to_owned(),
                 Ok(Err(RecvError::Lagged(_) | RecvError::Closed)) => return None,

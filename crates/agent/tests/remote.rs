@@ -11,7 +11,7 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_agent::{
-    Agent, RemoteMembers,
+    Agent, Remote,
     certificates::{self, AGENT, CONTROL_PLANE},
 };
 use cetcd_core::{
@@ -170,7 +170,7 @@ struct Fixture {
     members: Arc<Noted>,
     address: SocketAddr,
     agent: JoinHandle<()>,
-    remote: Arc<RemoteMembers>,
+    remote: Arc<Remote>,
 }
 
 impl Fixture {
@@ -184,7 +184,9 @@ impl Fixture {
             testing: watch::Sender::new(()),
         });
         let (address, agent) = run(&members, dir.path(), ([127, 0, 0, 1], 0).into());
-        let remote = RemoteMembers::new(address, &dir.path().join(CONTROL_PLANE)).unwrap();
+        let remote =
+            Remote::host(address, &dir.path().join(CONTROL_PLANE), Arc::new(cetcd_core::epoch::SoleLeader::default()))
+                .unwrap();
         Self { dir, members, address, agent, remote }
     }
 
@@ -196,14 +198,31 @@ impl Fixture {
 fn run(members: &Arc<Noted>, dir: &Path, listen: SocketAddr) -> (SocketAddr, JoinHandle<()>) {
     let listener = cetcd_endpoint::listen(listen).unwrap();
     let address = listener.local_addr().unwrap();
-    let agent = Agent {
-        members: Arc::clone(members) as _,
-        software: Arc::clone(members) as _,
-        certificates: dir.join(AGENT),
-        work_dir: dir.join("work"),
+    let (members, dir) = (Arc::clone(members), dir.to_owned());
+    let serve = async move {
+        let options =
+            cetcd_runtime::process::Options::new(dir.join("runtime"), cetcd_core::network::Networks::default());
+        let unused = cetcd_runtime::CommandLine { program: "/bin/false".into(), arguments: Vec::new() };
+        let agent = Agent {
+            members: Arc::clone(&members) as _,
+            endpoints: cetcd_runtime::process::ProcessEndpoints::open(options, unused).await.unwrap(),
+            supervisor: None,
+            software: members,
+            certificates: dir.join(AGENT),
+            work_dir: dir.join("work"),
+            state_dir: dir,
+        };
+        cetcd_agent::serve(agent, listener, std::future::pending()).await.unwrap();
     };
-    let serve = cetcd_agent::serve(agent, listener, std::future::pending());
-    (address, tokio::spawn(async { serve.await.unwrap() }))
+    (address, tokio::spawn(serve))
+}
+
+#[tokio::test]
+async fn the_certificate_of_an_agent_opens_no_agent() {
+    let fixture = Fixture::new();
+    let leader = Arc::new(cetcd_core::epoch::SoleLeader::default());
+    let other = Remote::host(fixture.address, &fixture.dir.path().join(AGENT), leader).unwrap();
+    assert!(matches!(other.disks().await, Err(Error::Unreachable { .. })));
 }
 
 #[tokio::test]
@@ -283,7 +302,8 @@ async fn only_the_control_plane_that_the_agent_was_made_for_is_let_in() {
     // One that trusts the agent, and has a certificate of another authority.
     let stranger = others.path().join(CONTROL_PLANE);
     std::fs::copy(fixture.dir.path().join(CONTROL_PLANE).join("ca.pem"), stranger.join("ca.pem")).unwrap();
-    let stranger = RemoteMembers::new(fixture.address, &stranger).unwrap();
+    let stranger =
+        Remote::host(fixture.address, &stranger, Arc::new(cetcd_core::epoch::SoleLeader::default())).unwrap();
     let refused = stranger.remove(&id(), 0).await.unwrap_err();
     assert!(matches!(refused, Error::Unreachable { .. }), "{refused}");
     assert!(fixture.asked().is_empty());
@@ -315,7 +335,12 @@ async fn all_that_was_observed_is_to_be_observed_again_once_the_agent_can_be_rea
         let free = cetcd_endpoint::listen(([127, 0, 0, 1], 0).into()).unwrap();
         free.local_addr().unwrap()
     };
-    let remote = RemoteMembers::new(later, &fixture.dir.path().join(CONTROL_PLANE)).unwrap();
+    let remote = Remote::host(
+        later,
+        &fixture.dir.path().join(CONTROL_PLANE),
+        Arc::new(cetcd_core::epoch::SoleLeader::default()),
+    )
+    .unwrap();
     let away = remote.observe(&id()).await.unwrap_err();
     assert!(matches!(away, Error::Unreachable { .. }) && away.is_retryable(), "{away}");
     let changes = remote.changes();

@@ -12,14 +12,16 @@ use bytes::Bytes;
 use cetcd_backup::store::{ObjectInfo, ObjectStore};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_store::{
+    DEFAULT_HISTORY, Store,
     sqlite::SqliteStore,
     state::{self, State, recover::kept_copy},
 };
+use cetcd_store_etcd::EtcdStore;
 use futures::TryStreamExt;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::{settings::Settings, storage};
+use crate::{settings::Settings, state::shared, storage, system::private_dir};
 
 /// What the names of copies beside the backups begin with. No instance has this name.
 const PREFIX: &str = "control-plane/";
@@ -62,7 +64,7 @@ impl Copies {
                 // Storage that does not answer must not keep the service from ending.
                 let put = tokio::select! {
                     () = stop.cancelled() => return,
-                    put = self.copy_to_storage() => put,
+                    put = copy_to_storage(&self.store, &self.dir, self.storage.as_ref()) => put,
                 };
                 if let Err(error) = &put {
                     tracing::warn!("the store could not be copied to where backups are: {error:#}");
@@ -84,20 +86,45 @@ impl Copies {
             }
         }
     }
+}
 
-    async fn copy_to_storage(&self) -> Result<()> {
-        let copy = tokio::fs::read(kept_copy(&self.dir)).await?;
-        // Other services may use the same storage. Names sort by age.
-        let prefix = format!("{PREFIX}{}/", state::identity(&self.store).await?);
-        let name = format!("{prefix}{}", SystemClock.now().strftime("%Y%m%dT%H"));
-        let mut writer = self.storage.create(&name).await?;
-        writer.write(Bytes::from(copy)).await?;
-        writer.finish().await?;
-        let all = self.storage.list(&prefix).await?;
-        for ObjectInfo { name, .. } in all.iter().take(all.len().saturating_sub(KEPT)) {
-            self.storage.delete(name).await?;
+async fn copy_to_storage(store: &dyn Store, dir: &Path, storage: &dyn ObjectStore) -> Result<()> {
+    let copy = tokio::fs::read(kept_copy(dir)).await?;
+    // Other services may use the same storage. Names sort by age.
+    let prefix = format!("{PREFIX}{}/", state::identity(store).await?);
+    let name = format!("{prefix}{}", SystemClock.now().strftime("%Y%m%dT%H"));
+    let mut writer = storage.create(&name).await?;
+    writer.write(Bytes::from(copy)).await?;
+    writer.finish().await?;
+    let all = storage.list(&prefix).await?;
+    for ObjectInfo { name, .. } in all.iter().take(all.len().saturating_sub(KEPT)) {
+        storage.delete(name).await?;
+    }
+    Ok(())
+}
+
+/// The same for a store in etcd, by its leader; and drops its old history. Never returns.
+pub async fn of_shared(store: &EtcdStore, dir: &Path, storage: &dyn ObjectStore) {
+    let (mut copied, mut before) = (0, 0_u64);
+    loop {
+        let copy = async {
+            let now = store.revision().await?;
+            // First, so that storage that fails does not let the history fill etcd's quota.
+            if let Some(old @ 1..) = std::mem::replace(&mut before, now).checked_sub(DEFAULT_HISTORY) {
+                store.compact(old).await?;
+            }
+            if now != copied {
+                kept_copy(dir).parent().map_or(Ok(()), private_dir)?;
+                shared::copy_to(store, dir, &kept_copy(dir)).await?;
+                copy_to_storage(store, dir, storage).await?;
+                copied = now;
+            }
+            anyhow::Ok(())
+        };
+        if let Err(error) = copy.await {
+            tracing::warn!("the store could not be copied to where backups are: {error:#}");
         }
-        Ok(())
+        tokio::time::sleep(EVERY).await;
     }
 }
 

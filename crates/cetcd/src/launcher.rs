@@ -17,23 +17,27 @@ use cetcd_core::{
 use cetcd_etcd::{Binaries, flags, offline, versions::Installer};
 use cetcd_runtime::{CommandLine, Error, Launcher, PlainSnapshot, Software, process::MemberToMake};
 
+/// The arguments of a member, as they are on a host or in a pod.
+type Arguments = fn(&MemberSpec, &MemberPaths) -> Vec<String>;
+
 /// The versions of etcd on this machine: what members are started with, and what makes and reads their data.
 pub struct HostSoftware {
     installer: Arc<dyn Installer>,
+    arguments: Arguments,
     /// Where the throw-away members of restore tests are.
     restore_tests: PathBuf,
 }
 
 impl HostSoftware {
     /// What `installer` has and brings. Removes what restore tests of an earlier process left in the data directory `dir`.
-    pub async fn open(installer: Arc<dyn Installer>, dir: &Path) -> Arc<Self> {
+    pub async fn open(installer: Arc<dyn Installer>, arguments: Arguments, dir: &Path) -> Arc<Self> {
         let restore_tests = dir.join(crate::storage::WORK_DIR).join("drills");
         let cleared = restore_tests.clone();
         // What stays costs space until the next start; it is no reason not to serve.
         if let Ok(Err(error)) = tokio::task::spawn_blocking(move || restore_test::remove_leftovers(&cleared)).await {
             tracing::warn!(%error, "what restore tests left in the data directory stays for now");
         }
-        Arc::new(Self { installer, restore_tests })
+        Arc::new(Self { installer, arguments, restore_tests })
     }
 
     /// The version's binaries, brought only where they are not there: one that is no longer offered is still used.
@@ -81,7 +85,7 @@ impl Launcher for HostSoftware {
     fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, String> {
         let found = self.installer.binaries(&spec.run.version);
         let binaries = found.ok_or_else(|| format!("etcd {} is not installed any more", spec.run.version))?;
-        Ok(CommandLine { program: binaries.etcd, arguments: flags::command_arguments(spec, paths) })
+        Ok(CommandLine { program: binaries.etcd, arguments: (self.arguments)(spec, paths) })
     }
 
     fn revision(&self) -> u32 {
@@ -147,7 +151,7 @@ mod tests {
     #[tokio::test]
     async fn a_version_that_is_there_starts_and_restores_members_though_it_is_no_longer_offered() {
         let dir = tempfile::tempdir().unwrap();
-        let software = HostSoftware::open(Arc::new(NoLongerOffered), dir.path()).await;
+        let software = HostSoftware::open(Arc::new(NoLongerOffered), flags::command_arguments, dir.path()).await;
         software.ensure(&VERSION).await.unwrap();
         assert!(!software.raises_revisions(&VERSION).await.unwrap());
     }

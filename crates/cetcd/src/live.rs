@@ -21,6 +21,7 @@ use cetcd_etcd::{
 use cetcd_gateway::service::LiveClusters;
 use cetcd_monitor::{Disk, LiveMembers};
 use cetcd_runtime::process::{Place, measure};
+use cetcd_store::records;
 
 /// How long an observation of file systems may take.
 const POLL_EVERY: Duration = Duration::from_secs(2);
@@ -36,7 +37,20 @@ pub struct Live {
 }
 
 impl Live {
+    /// In the leader the controller does that.
+    async fn learn_passwords(&self, instance: &Instance) -> cetcd_store::Result<()> {
+        let (id, world) = (&instance.id, &self.world);
+        if instance.spec.auth.password_generation > 0
+            && world.leadership.epoch().is_none()
+            && let Some(entry) = world.store.get(&records::root_passwords_key(id)).await?
+        {
+            self.admin.log_in_with(id, &records::open_root_passwords(&world.sealer, id, &entry)?.newest_first());
+        }
+        Ok(())
+    }
+
     async fn credentials(&self, instance: &Instance) -> Result<Option<Arc<ClientCredentials>>, String> {
+        self.learn_passwords(instance).await.map_err(|error| error.to_string())?;
         if !instance.spec.security.https {
             return Ok(None);
         }
@@ -80,7 +94,8 @@ impl LiveMembers for Live {
 #[async_trait]
 impl LiveClusters for Live {
     async fn log(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, String> {
-        self.world.members.log(&instance.id, ordinal, range).await.map_err(|error| error.to_string())
+        let world = self.world.of(instance).ok_or("its namespace is in none of the `networks`")?;
+        world.members.log(&instance.id, ordinal, range).await.map_err(|error| error.to_string())
     }
 
     async fn status(&self, instance: &Instance, member: &MemberRecord) -> Result<MemberStatus, String> {

@@ -25,6 +25,8 @@ const MOST_BYTES: usize = 64 * 1024;
 pub fn start(log: &Log) -> Result<Guard> {
     let filter =
         EnvFilter::try_new(&log.level).with_context(|| format!("`log.level` {:?} is not a filter", log.level))?;
+    // It logs each failed request without saying which; the runtime reports them.
+    let filter = filter.add_directive("kube_client::client::builder=off".parse()?);
     let lines = Lines::default();
     let builder = fmt().with_env_filter(filter).with_writer(lines.clone()).with_target(false);
     if log.format == "json" {

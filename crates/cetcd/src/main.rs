@@ -1,6 +1,7 @@
 //! cetcd: a managed etcd service that you run yourself.
 
 mod advisories;
+mod agent;
 mod audit_copy;
 mod bundle;
 mod cli;

@@ -25,12 +25,13 @@ const EVERY: Duration = Duration::from_secs(60);
 const RECORD_EVERY: SignedDuration = SignedDuration::from_hours(1);
 /// The clock was set where it moved by so much more or less than time has passed.
 const SET: SignedDuration = SignedDuration::from_secs(60);
-/// How many instances are recorded in one transaction.
-const AT_ONCE: usize = 50;
+/// How many instances are recorded in one transaction. Each has a record for every month since its last one.
+const AT_ONCE: usize = 10;
 
 type Labels = [(&'static str, String); 2];
 
 /// Counts what instances use.
+#[derive(Clone)]
 pub struct Meter {
     store: Arc<dyn Store>,
     view: Arc<View>,
@@ -71,6 +72,7 @@ impl Meter {
 
     /// Counts until `stop`. What is not recorded then is counted at the next start.
     pub async fn run(mut self, stop: CancellationToken) {
+        self.observed_at = (self.clock.now(), Instant::now());
         loop {
             if let Err(error) = self.observe().await {
                 tracing::warn!(%error, "what instances use could not be recorded; it is counted on");
@@ -106,8 +108,8 @@ impl Meter {
     async fn forget(&self, today: Date) -> cetcd_store::Result<()> {
         let first = today.checked_sub(i64::from(self.months).months()).unwrap_or_default();
         let outlived = usage::outlived(self.store.as_ref(), first).await?;
-        for some in outlived.chunks(AT_ONCE) {
-            self.store.txn(some.iter().cloned().fold(Txn::new(), Txn::then)).await?;
+        for txn in Txn::batches(outlived) {
+            self.store.txn(txn).await?;
         }
         Ok(())
     }

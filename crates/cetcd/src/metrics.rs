@@ -14,7 +14,7 @@ use prometheus_client::{
 
 pub use endpoint::Endpoint;
 pub use instances::Instances;
-pub use store::Store;
+pub use store::{Leader, Store};
 
 /// The labels of one series.
 type Labels<const N: usize> = [(&'static str, String); N];

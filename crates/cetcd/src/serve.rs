@@ -1,6 +1,11 @@
 //! `cetcd serve`: opens what is on disk, puts the parts together, and runs them until told to stop.
 
-mod options;
+mod election;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
+mod leader;
+pub mod options;
+mod root;
 
 use std::{
     net::SocketAddr,
@@ -10,36 +15,35 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cetcd_agent::RemoteMembers;
-use cetcd_alert::{AlertMetrics, Deliveries, Https, Instances};
+use cetcd_agent::Remote;
+use cetcd_alert::{AlertMetrics, Https, Instances};
 use cetcd_controller::{
-    Controller, Metrics, OpenedCertificates, PkiIssuer, Refreshes, TaskMetrics, World,
+    Metrics, OpenedCertificates, PkiIssuer, Refreshes, TaskMetrics, World,
     backups::{BackupMetrics, Slots, StoredBackups},
     prometheus::PrometheusWorld,
 };
-use cetcd_core::{Clock, network::Networks, policies::Policies};
-use cetcd_etcd::{client::LiveAdmin, versions::Versions};
+use cetcd_core::{
+    Clock,
+    epoch::{Leadership, SoleLeader},
+    network::Networks,
+    policies::Policies,
+};
+use cetcd_etcd::{client::LiveAdmin, flags, versions::Versions};
 use cetcd_gateway::{
-    Accounts, AuditOptions, Credentials, EventStreams, Gateway, RequestStore, SignIn,
-    accounts::keys,
+    Accounts, AuditOptions, EventStreams, Gateway, Replica, RequestStore, SignIn,
     service::{Limits, LiveClusters, Queues, Service, StoredTargets, Transferred},
 };
 use cetcd_monitor::{LiveMembers, Monitor};
 use cetcd_runtime::{
-    Members, Software,
+    Endpoints, Members, Software,
     process::{self, ProcessEndpoints, ProcessMembers},
 };
-use cetcd_store::{
-    Store,
-    seal::Sealer,
-    state::{CREDENTIALS_FILE, State},
-    view::View,
-};
+use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
 use prometheus_client::registry::Registry;
-use secrecy::ExposeSecret;
 use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
+use self::leader::Leader;
 pub use self::options::versions;
 use self::options::{endpoint_command, gateway_options, own_command, runtime_options};
 use crate::{
@@ -52,10 +56,10 @@ use crate::{
     metering::Meter,
     metrics,
     settings::{self, KeyAccess, OnExpiry, RecoveryPolicy, Settings},
-    state::{self, DataDir},
+    state::{self, Backend, DataDir, State},
     storage::{backups, storage},
     supervisor,
-    system::{MachineClock, SystemEntropy, private_dir, write_private},
+    system::{MachineClock, SystemEntropy, write_private},
     tls::{self, Presented},
     watching,
 };
@@ -68,9 +72,6 @@ pub const AUDIT_FILE: &str = "audit.log";
 
 /// There while the first key pair is still to be written to its file.
 pub const CREDENTIALS_OWED_FILE: &str = "credentials.owed";
-
-/// How long readiness waits for the first observation of every instance.
-const FIRST_OBSERVATION: Duration = Duration::from_secs(10);
 
 fn issuer(settings: &Settings) -> PkiIssuer {
     let certificates = &settings.certificates;
@@ -85,11 +86,20 @@ struct Base {
     entropy: Arc<SystemEntropy>,
     sealer: Sealer,
     store: Arc<dyn Store>,
+    /// Where others share the store.
+    candidate: Option<Arc<Candidate>>,
     view: Arc<View>,
     versions: Arc<Versions>,
     /// The one that knows the passwords.
     admin: Arc<LiveAdmin>,
     networks: Arc<Networks>,
+}
+
+impl Base {
+    /// The store as the leader writes to it: where others share it, only while it leads.
+    fn fenced(&self) -> Arc<dyn Store> {
+        self.candidate.clone().map_or_else(|| Arc::clone(&self.store), |candidate| candidate as _)
+    }
 }
 
 /// Runs the service until `stop`. At `reload` it takes the certificate of the API anew from its files.
@@ -99,21 +109,26 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     // Ours until everything else is closed.
     let dir = DataDir::claim(&settings.data_dir)?;
     let _members = settings.runtime.remote()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
-    let mut state = state::open(&dir.path).await?;
+    let mut state = state::open(&dir.path, &settings.store).await?;
     let (base, follow_view) = open(settings, dir.path.clone(), &state).await?;
-    let accounts = open_accounts(&base, &stop).await?;
-    state.first_start_is_done()?;
+    let accounts = root::open_accounts(&base, &stop).await?;
+    if let Backend::Embedded(state) = &mut state.backend {
+        state.first_start_is_done()?;
+    }
     let mut registry = Registry::default();
 
-    let backups = Arc::new(backups(&base.settings, &base.dir, &base.store, &base.sealer, Arc::clone(&base.admin))?);
+    let backups = Arc::new(backups(&base.settings, &base.dir, &base.fenced(), &base.sealer, Arc::clone(&base.admin))?);
     let cleared = Arc::clone(&backups);
     // What stays costs space until the next start; it is no reason not to serve.
     if let Err(error) = tokio::task::spawn_blocking(move || cleared.clear_work_dir()).await? {
         tracing::warn!(%error, "what restores left in the data directory stays for now");
     }
     let world = world(&base, Arc::clone(&backups), &mut registry).await?;
+    #[cfg(feature = "kubernetes")]
+    let (world, resources) = kubernetes::open(&base, world, &stop).await?;
     let endpoints = Arc::clone(&world.endpoints);
     registry.register_collector(Box::new(metrics::Endpoint(Box::new(move || endpoints.traffic()))));
+    registry.register_collector(Box::new(metrics::Leader(Arc::clone(&world.leadership))));
     let controller_metrics = Metrics::default();
     controller_metrics.register(&mut registry);
     let live = Arc::new(Live {
@@ -123,16 +138,17 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     });
     let members: Arc<dyn LiveMembers> = Arc::clone(&live) as _;
     let monitor = monitor(&base, Arc::clone(&members), &mut registry);
-    monitor.heed(state.store.trouble());
-    registry.register_collector(Box::new(metrics::Store { trouble: state.store.trouble() }));
+    monitor.heed(state.trouble());
+    registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
     let streams = EventStreams::new(Arc::clone(&base.view), stop.clone());
     let service = service(&base, (members, live), backups, &monitor, &streams, &accounts)?;
-    let (store, view) = (Arc::clone(&base.store), Arc::clone(&base.view));
+    let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
     let registry = Arc::new(Mutex::new(registry));
-    let gateway = Gateway::new(gateway_options(&base.settings, &base.dir), service, accounts, registry)?;
+    let gateway =
+        Gateway::new(gateway_options(&base.settings, &base.dir), service, Arc::clone(&accounts) as _, registry)?;
     gateway.serve_streams(streams);
     gateway.offer_sign_in(SignIn::new(Arc::clone(&gateway.service().logins), base.settings.identity.offers()));
 
@@ -154,47 +170,57 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         sealer: base.sealer.clone(),
         view: Arc::clone(&base.view),
     }));
-    let alerts = alerts(&base, &monitor, alert_metrics, url);
+    let leader = Leader {
+        alerts: alerts(&base, &monitor, alert_metrics, url),
+        settings: base.settings.clone(),
+        gateway: gateway.clone(),
+        world,
+        metrics: controller_metrics,
+        meter,
+        prometheus,
+        #[cfg(feature = "kubernetes")]
+        resources,
+        observed: CancellationToken::new(),
+    };
+    let (all_observed, storage) = (leader.observed.clone(), storage(&base.settings, &base.dir)?);
 
     let background = TaskTracker::new();
+    match (&state.backend, base.candidate.clone()) {
+        (Backend::Shared(store), Some(candidate)) => {
+            gateway.replicate(Replica::new(Arc::clone(&base.store), Arc::clone(&base.view), accounts));
+            // Observing is the leader's, which may be another.
+            all_observed.cancel();
+            let election = election::Election {
+                may_lead: election::may_lead(&base).await?,
+                candidate,
+                store: store.clone(),
+                dir: base.dir.clone(),
+                storage,
+            };
+            background.spawn(election.run(leader, stop.clone()));
+        }
+        (backend, _) => {
+            if let Backend::Embedded(state) = backend {
+                background
+                    .spawn(Copies { store: state.store.clone(), dir: base.dir.clone(), storage }.run(stop.clone()));
+            }
+            let stop = stop.clone();
+            background.spawn(async move { leader.lead(&stop).await });
+        }
+    }
     background.spawn(supervisor::warn_of_kill_mode());
-    let copies =
-        Copies { store: state.store.clone(), dir: base.dir.clone(), storage: storage(&base.settings, &base.dir)? };
-    background.spawn(copies.run(stop.clone()));
-    background.spawn(meter.run(stop.clone()));
     if let Some(copy) = audit_copy(&base.settings, &base.dir) {
         background.spawn(copy.run(stop.clone()));
     }
-    background.spawn(upkeep(
-        gateway.clone(),
-        world.clone(),
-        base.settings.upgrade.concurrency.get().into(),
-        stop.clone(),
-    ));
     // A Prometheus that watches instances verifies the API, too.
     let renewed = move || reached().map(|now| drop(publish.send_replace(now)));
     background.spawn(tls::keep_current(presented, renewed, reload, stop.clone()));
     background.spawn(monitor.run(stop.clone()));
     background.spawn(guarded(follow_view, stop.clone()));
-    background.spawn(prometheus.run(stop.clone()));
-    let controller = Controller::new(world, base.view, controller_metrics, cetcd_controller::Options::default());
-    let (observed, first_observation) = tokio::sync::oneshot::channel();
-    background.spawn(controller.run(stop.clone(), observed));
-    let all_observed = CancellationToken::new();
-    let (begin_alerts, stopped) = (all_observed.clone(), stop.clone());
-    background.spawn(async move {
-        // What was recorded before the start may be long over.
-        tokio::select! {
-            () = stopped.cancelled() => {}
-            () = begin_alerts.cancelled() => alerts.run(stopped.clone()).await,
-        }
-    });
-    let mut trouble = state.store.trouble();
+    let mut trouble = state.trouble();
     let ready = async {
-        // Ready means that what is reported of the instances is true; one that cannot be observed must not keep
-        // the others from being served.
-        let _ = tokio::time::timeout(FIRST_OBSERVATION, first_observation).await;
-        all_observed.cancel();
+        // Ready means that what is reported of the instances is true.
+        stop.run_until_cancelled(all_observed.cancelled()).await;
         // And that changes are taken.
         while !stop.is_cancelled() {
             gateway.set_ready(trouble.borrow_and_update().is_none());
@@ -209,8 +235,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     stop.cancel();
     background.close();
     background.wait().await;
-    // Everything in one file again, without a log beside it.
-    state.store.close().await?;
+    state.close().await?;
     tracing::info!("stopped; members and endpoints go on");
     Ok(())
 }
@@ -223,20 +248,22 @@ fn audit_copy(settings: &Settings, dir: &Path) -> Option<AuditCopy> {
     Some(AuditCopy { taken: log.with_extension("copied"), log: AuditOptions::new(log), to, post })
 }
 
-/// Makes the requests that no person makes, until `stop`: it ends instances whose lease has ended, and begins patches.
-async fn upkeep(gateway: Gateway<Service>, world: World, upgrades: usize, stop: CancellationToken) {
-    const EVERY: Duration = Duration::from_secs(15);
-    while stop.run_until_cancelled(tokio::time::sleep(EVERY)).await.is_some() {
-        gateway.service().end_expired(world.clock.now()).await;
-        gateway.service().patch(&world.policies, upgrades, world.clock.now()).await;
-    }
-}
-
 /// Opens what is on disk. Answers what keeps the view up to date, too.
-async fn open(settings: Settings, dir: PathBuf, state: &State) -> Result<(Base, impl Future<Output = ()> + use<>)> {
-    let store: Arc<dyn Store> = Arc::new(state.store.clone());
+async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Base, impl Future<Output = ()> + use<>)> {
+    let store = Arc::clone(&state.store);
     let (view, follow_view) = View::follow(Arc::clone(&store)).await?;
+    let candidate = matches!(state.backend, Backend::Shared(_)).then(|| election::candidate(&store));
+    if candidate.is_some() && settings.backup.url.is_none() {
+        tracing::warn!(
+            "backups are kept in this data directory, where no other control plane finds them: set `backup.url`"
+        );
+    }
+    if candidate.is_some() && !election::has_own_members(&settings, &view) {
+        // It would be a process of whichever control plane led last, and stay behind there.
+        settings.prometheus.binary = Some(PathBuf::new());
+    }
     let base = Base {
+        candidate,
         versions: Arc::new(versions(&settings)?),
         networks: Arc::new(settings.networks.clone()),
         settings,
@@ -258,18 +285,26 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
     task_metrics.register(registry);
     let backup_metrics = BackupMetrics::default();
     backup_metrics.register(registry);
-    let options = runtime_options(settings, &base.dir)?;
-    let endpoints = ProcessEndpoints::open(options.clone(), endpoint_command(&options)?).await?;
-    let (members, software): (Arc<dyn Members>, Arc<dyn Software>) =
+    let leadership: Arc<dyn Leadership> = match base.candidate.clone() {
+        Some(candidate) => candidate,
+        None => Arc::new(SoleLeader { incarnation: migrate::incarnation(&base.store).await? }),
+    };
+    let (members, endpoints, software): (Arc<dyn Members>, Arc<dyn Endpoints>, Arc<dyn Software>) =
         if let Some((address, certificates)) = settings.runtime.remote()? {
-            let remote = RemoteMembers::new(address, certificates).context("`runtime.agent`")?;
-            (Arc::clone(&remote) as _, remote)
+            let remote = Remote::host(address, certificates, Arc::clone(&leadership)).context("`runtime.agent`")?;
+            (Arc::clone(&remote) as _, Arc::clone(&remote) as _, remote)
         } else {
-            let software = HostSoftware::open(Arc::clone(&base.versions) as _, &base.dir).await;
-            (ProcessMembers::open(options, Arc::clone(&software) as _).await?, software)
+            let options = runtime_options(settings, &base.dir)?;
+            let endpoints = ProcessEndpoints::open(options.clone(), endpoint_command(&options)?).await?;
+            let software =
+                HostSoftware::open(Arc::clone(&base.versions) as _, flags::command_arguments, &base.dir).await;
+            (ProcessMembers::open(options, Arc::clone(&software) as _).await?, endpoints, software)
         };
     Ok(World {
-        store: Arc::clone(&base.store),
+        store: base.fenced(),
+        leadership,
+        orchestrator: None,
+        objects: None,
         sealer: base.sealer.clone(),
         members,
         endpoints,
@@ -289,31 +324,13 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
             automatic_recovery: settings.recovery.policy == RecoveryPolicy::Automatic,
             window: settings.maintenance.window()?,
             quarantine_retention: settings.recovery.quarantine_retention(),
+            replace_after: Some(settings.kubernetes.replace_after),
             isolate_expired: settings.charging.on_expiry == OnExpiry::Isolate,
             low_disk: settings.monitor.low_disk(),
             advisories: advisories::load(&settings.etcd.dir()?).into(),
         },
         confirms_loss: true,
     })
-}
-
-/// Runs the members of the data directory for a service in another process, until `stop`.
-pub async fn agent(
-    settings: &Settings,
-    listen: SocketAddr,
-    certificates: PathBuf,
-    stop: impl Future<Output = ()>,
-) -> Result<()> {
-    private_dir(&settings.data_dir)?;
-    let dir = settings.data_dir.canonicalize()?;
-    let _members = state::claim_members(&dir)?;
-    let options = runtime_options(settings, &dir)?;
-    let work_dir = options.root.join("agent");
-    let software = HostSoftware::open(Arc::new(versions(settings)?), &dir).await;
-    let members = ProcessMembers::open(options, Arc::clone(&software) as _).await?;
-    let listener = cetcd_endpoint::listen(listen).with_context(|| format!("cannot listen on {listen}"))?;
-    let agent = cetcd_agent::Agent { members, software, certificates, work_dir };
-    cetcd_agent::serve(agent, listener, stop).await.context("the agent failed")
 }
 
 /// What watches members, and shows in the metrics what it sees.
@@ -353,6 +370,7 @@ fn service(
         networks: Arc::clone(&base.networks),
         regions: settings.regions.clone(),
         versions: Arc::clone(&base.versions) as _,
+        images: settings.kubernetes.images.keys().rev().cloned().collect(),
         members,
         clusters,
         transfers: Arc::new(move |what| {
@@ -385,7 +403,7 @@ async fn prometheus(
     let members = members.to_str().context("the data directory's path is not UTF-8")?;
     let proxy = own_command(&["metrics-proxy", "--members", members])?;
     Ok(PrometheusWorld {
-        store: Arc::clone(&base.store),
+        store: base.fenced(),
         view: Arc::clone(&base.view),
         sealer: base.sealer.clone(),
         endpoints: Arc::clone(&world.endpoints),
@@ -397,17 +415,16 @@ async fn prometheus(
 }
 
 /// What tells the webhooks, in whose messages the service is at `url`.
-fn alerts(base: &Base, monitor: &Arc<Monitor>, metrics: AlertMetrics, url: String) -> Deliveries {
+fn alerts(base: &Base, monitor: &Arc<Monitor>, metrics: AlertMetrics, url: String) -> cetcd_alert::Dependencies {
     let alerts = &base.settings.alerts;
-    let parts = cetcd_alert::Dependencies {
+    cetcd_alert::Dependencies {
         source: Arc::new(Instances::new(Arc::clone(&base.view), Arc::clone(monitor), alerts.after())),
-        store: Arc::clone(&base.store),
+        store: base.fenced(),
         post: Arc::new(Https::new(&alerts.webhooks, alerts.bearer_token.clone())),
         clock: Arc::clone(&base.clock),
         metrics,
         url,
-    };
-    Deliveries::new(parts, alerts.webhooks.clone(), cetcd_alert::Options::default())
+    }
 }
 
 async fn guarded(work: impl Future<Output = ()>, stop: CancellationToken) {
@@ -418,40 +435,6 @@ async fn guarded(work: impl Future<Output = ()>, stop: CancellationToken) {
             stop.cancel();
         }
     }
-}
-
-/// Makes the root account at the first start and tells its key pair in a file. A crash between the two is
-/// made good at the next start: the marker says that the file is still owed.
-async fn open_accounts(base: &Base, stop: &CancellationToken) -> Result<Arc<Accounts>> {
-    let Base { dir, store, sealer, .. } = base;
-    let owed = dir.join(CREDENTIALS_OWED_FILE);
-    if keys::list_keys(store.as_ref()).await?.is_empty() {
-        write_private(&owed, b"")?;
-        keys::ensure_root(store.as_ref(), sealer, base.clock.now()).await?;
-    }
-    let accounts = Accounts::open(Arc::clone(store), sealer.clone(), stop.clone()).await?;
-    if owed.exists() {
-        let all = keys::list_keys(store.as_ref()).await?;
-        let first = all.iter().find_map(|key| accounts.find(&key.secret_id));
-        let pair = first.context("the root account has no key pair; make one with `cetcd key create`")?;
-        let text = format!(
-            "TENCENTCLOUD_SECRET_ID={}\nTENCENTCLOUD_SECRET_KEY={}\nTENCENTCLOUD_REGION={}\n",
-            pair.secret_id,
-            pair.secret_key.expose_secret(),
-            preferred_region(&base.settings.regions)
-        );
-        let path = dir.join(CREDENTIALS_FILE);
-        write_private(&path, text.as_bytes())?;
-        std::fs::remove_file(&owed)?;
-        tracing::info!(file = %path.display(), "made the root account's key pair");
-    }
-    Ok(accounts)
-}
-
-/// The document's own examples use ap-guangzhou.
-fn preferred_region(regions: &[String]) -> &str {
-    let known = regions.iter().find(|region| *region == "ap-guangzhou");
-    known.or(regions.first()).map_or("ap-guangzhou", String::as_str)
 }
 
 /// Tells where the service is, and answers its URL.

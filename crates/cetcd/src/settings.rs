@@ -9,6 +9,7 @@ mod console;
 mod etcd;
 mod identity;
 mod internet;
+mod kubernetes;
 mod limits;
 mod load;
 mod log;
@@ -17,6 +18,7 @@ mod monitor;
 mod prometheus;
 mod recovery;
 mod runtime;
+mod store;
 #[cfg(test)]
 mod tests;
 mod tls;
@@ -41,6 +43,7 @@ pub use self::{
     etcd::Etcd,
     identity::Identity,
     internet::Internet,
+    kubernetes::Kubernetes,
     limits::Limits,
     load::{Flags, load},
     log::Log,
@@ -49,6 +52,7 @@ pub use self::{
     prometheus::{Grafana, Prometheus},
     recovery::{Recovery, RecoveryPolicy},
     runtime::Runtime,
+    store::Store,
     tls::Tls,
     upgrade::Upgrade,
 };
@@ -84,6 +88,10 @@ pub struct Settings {
     pub etcd: Etcd,
     /// How members are run.
     pub runtime: Runtime,
+    /// Members on Kubernetes.
+    pub kubernetes: Kubernetes,
+    /// Where the service keeps its own records.
+    pub store: Store,
     /// Where instances can be reached from outside.
     pub internet: Internet,
     /// Certificates of instances.
@@ -132,6 +140,8 @@ impl Default for Settings {
             limits: Limits::default(),
             etcd: Etcd::default(),
             runtime: Runtime::default(),
+            kubernetes: Kubernetes::default(),
+            store: Store::default(),
             internet: Internet::default(),
             certificates: Certificates::default(),
             charging: Charging::default(),
@@ -188,6 +198,7 @@ fn check(settings: &Settings) -> Result<()> {
     settings.maintenance.window()?;
     settings.internet.range()?;
     settings.prometheus.check()?;
+    settings.kubernetes.check(&settings.networks)?;
     for version in settings.etcd.sums.keys() {
         version.parse::<EtcdVersion>().map_err(|reason| anyhow::anyhow!("`etcd.sums`: {reason}"))?;
     }

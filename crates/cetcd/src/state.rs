@@ -1,19 +1,25 @@
 //! The data directory: closed to other users, worked on by one `serve` at a time, and its state opened, or refused with the
 //! way out.
 
+pub mod shared;
+
 use std::{
     fs::{self, File, Permissions, TryLockError},
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
+    sync::Arc,
 };
 
 use anyhow::{Context, Result, anyhow, bail};
 use cetcd_store::{
-    Error,
-    state::{KEY_FILE, State},
+    Error, Store, Trouble, migrate,
+    seal::{MasterKey, Sealer},
+    state::{KEY_FILE, State as Embedded},
 };
+use cetcd_store_etcd::EtcdStore;
+use tokio::sync::watch;
 
-use crate::system::private_dir;
+use crate::{settings, system::private_dir};
 
 /// What works on a data directory.
 const SERVE: &str = "`cetcd serve`";
@@ -99,21 +105,78 @@ fn close_to_others(dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// Opens the state in `dir`, or makes it at the first start.
-pub async fn open(dir: &Path) -> Result<State> {
-    State::open(dir).await.map_err(|error| with_way_out(error, dir))
+/// An open store, and what opens its secrets.
+pub struct State {
+    /// The store.
+    pub store: Arc<dyn Store>,
+    /// Seals and opens its secrets.
+    pub sealer: Sealer,
+    /// What it is.
+    pub backend: Backend,
 }
 
-/// Opens the state in `dir` for a command beside the service, or in its place.
+/// What a store is.
+pub enum Backend {
+    /// SQLite in the data directory.
+    Embedded(Embedded),
+    /// An etcd cluster, which other control planes may use too.
+    Shared(EtcdStore),
+}
+
+impl From<Embedded> for State {
+    fn from(state: Embedded) -> Self {
+        Self { store: Arc::new(state.store.clone()), sealer: state.sealer.clone(), backend: Backend::Embedded(state) }
+    }
+}
+
+impl State {
+    /// Why the store takes no changes, while it does not.
+    pub fn trouble(&self) -> watch::Receiver<Option<Trouble>> {
+        match &self.backend {
+            Backend::Embedded(state) => state.store.trouble(),
+            Backend::Shared(store) => store.trouble(),
+        }
+    }
+
+    /// Leaves everything in one file again, without a log beside it.
+    pub async fn close(self) -> Result<()> {
+        let Backend::Embedded(state) = self.backend else { return Ok(()) };
+        Ok(state.store.close().await?)
+    }
+}
+
+/// Opens the state of the service in `dir`, or makes it at the first start.
+pub async fn open(dir: &Path, settings: &settings::Store) -> Result<State> {
+    let key = settings.master_key.as_deref().map(read_key).transpose()?;
+    let remembered = shared::remembered(dir)?;
+    let state = match settings.url.as_ref().map(|_| settings).or(remembered.as_ref()) {
+        Some(settings) => shared::open(dir, settings, key).await?,
+        None => Embedded::open_with(dir, key.as_ref()).await.map_err(|error| with_way_out(error, dir))?.into(),
+    };
+    migrate::require_settled(state.store.as_ref()).await?;
+    Ok(state)
+}
+
+/// A mounted Secret can be read by a group, which a key in the data directory must not.
+fn read_key(path: &Path) -> Result<MasterKey> {
+    let bytes = fs::read(path).with_context(|| format!("cannot read the master key {}", path.display()))?;
+    let wrong = |_| anyhow!("the master key {} has not 32 bytes; `head -c 32 /dev/urandom` makes one", path.display());
+    bytes.try_into().map(MasterKey::from_bytes).map_err(wrong)
+}
+
+/// Opens the state of the service in `dir` for a command beside the service, or in its place.
 pub async fn open_present(dir: &Path) -> Result<State> {
-    match State::open_present(dir).await {
+    if let Some(settings) = shared::remembered(dir)? {
+        return shared::open(dir, &settings, None).await;
+    }
+    match Embedded::open_present(dir).await {
         Err(Error::Missing { evidence, .. }) if evidence == dir => {
             bail!(
                 "{} is not the data directory of a service; name it with --data-dir, on the service's host",
                 dir.display()
             )
         }
-        opened => opened.map_err(|error| with_way_out(error, dir)),
+        opened => opened.map(State::from).map_err(|error| with_way_out(error, dir)),
     }
 }
 

@@ -18,11 +18,12 @@ use cetcd_core::{
     member::{MemberCertificates, MemberSpec, Start},
     membership,
     observed::Observed,
+    quarantine,
     reason::Fact,
     task::TaskKind,
 };
 use cetcd_etcd::{admin::Target, operator::AlarmKind};
-use cetcd_runtime::Stop;
+use cetcd_runtime::{Layout, Stop};
 use cetcd_store::{
     Compare, Txn, events,
     records::{self, DEFAULT_POLICY, InstanceCertificates, Record, SnapshotPolicy},
@@ -84,6 +85,7 @@ impl Subject<'_> {
 pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -> Result<()> {
     let instance = &subject.instance.value;
     let status = &subject.status.value;
+    let objects = || required(world.objects.as_ref(), "the orchestrator");
     match action {
         Action::Place => place::place(world, instance, status, subject.status.revision).await,
         Action::IssueCredentials => issue_credentials(world, subject).await,
@@ -117,6 +119,13 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
             members::abandon_upgrade(world, subject, *ordinal, back_to.as_ref()).await
         }
         Action::DropMember { ordinal } => members::drop_record(world, subject, *ordinal).await,
+        Action::RetireMember { ordinal } => members::retire(world, subject, *ordinal).await,
+        Action::AbandonMember { ordinal } => {
+            Ok(objects()?.abandon(*ordinal, &quarantine::label(world.clock.now())).await?)
+        }
+        Action::ApplyObjects => {
+            Ok(objects()?.apply(Layout { instance, status, members: &subject.observed.members }).await?)
+        }
         Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
         Action::Compact => maintenance::compact(world, subject).await,
         Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,

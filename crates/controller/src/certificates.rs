@@ -378,6 +378,7 @@ fn peer_request(instance: &Instance, member: &MemberRecord) -> Request {
 /// Clients reach a member through the endpoint, directly, by the instance's name, or by names of their own.
 fn server_request(instance: &Instance, status: &Status, member: &MemberRecord) -> Request {
     let mut dns = BTreeSet::from([format!("{}.{}.cetcd.local", instance.id, instance.region), "localhost".to_owned()]);
+    dns.extend(instance.spec.kubernetes.iter().map(|on| format!("{}.{}.svc", instance.id, on.namespace)));
     dns.extend(instance.spec.custom_domains.iter().map(|name| name.to_ascii_lowercase()));
     let mut ips = BTreeSet::from([member.client.ip(), IpAddr::from([127, 0, 0, 1])]);
     ips.extend(status.endpoint.map(|endpoint| endpoint.ip()));

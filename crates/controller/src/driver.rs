@@ -3,20 +3,19 @@
 
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
-use cetcd_core::{InstanceId, task::TaskState};
+use cetcd_core::{InstanceId, epoch::Leadership, task::TaskState};
+use cetcd_runtime::next_change;
 use cetcd_store::{
     Txn, records,
     view::{Desired, View},
 };
-use tokio::sync::{
-    broadcast::{self, error::RecvError},
-    oneshot,
-};
+use tokio::sync::{broadcast::error::RecvError, oneshot};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
     Error, Metrics, Reconciled, Reconciler, World,
     backups::{BackupController, BackupOutcome},
+    fence::while_leading,
     queue::{Again, Queue, Work},
 };
 
@@ -61,17 +60,6 @@ impl Options {
     }
 }
 
-/// The next instance of which a member or the endpoint ended.
-async fn next_change(
-    members: &mut broadcast::Receiver<InstanceId>,
-    endpoints: &mut broadcast::Receiver<InstanceId>,
-) -> Result<InstanceId, RecvError> {
-    tokio::select! {
-        changed = members.recv() => changed,
-        changed = endpoints.recv() => changed,
-    }
-}
-
 /// Keeps every instance of the store as it is desired.
 pub struct Controller {
     world: World,
@@ -90,7 +78,8 @@ impl Controller {
     /// was there at the start was observed: what is recorded of them is true again from then on.
     pub async fn run(self, cancel: CancellationToken, observed: oneshot::Sender<()>) {
         let mut desired = self.view.desired();
-        let (mut ended, mut endpoints) = (self.world.members.changes(), self.world.endpoints.changes());
+        let mut runtimes = vec![self.world.members.changes(), self.world.endpoints.changes()];
+        runtimes.extend(self.world.orchestrator.iter().flat_map(|orchestrator| orchestrator.changes()));
         let (mut reconcilers, mut backup_controllers) = (Queue::new(), Queue::new());
         self.attend_all(&mut reconcilers, &mut backup_controllers);
         let mut first: BTreeSet<InstanceId> = self.view.instance_ids().into_iter().collect();
@@ -125,7 +114,7 @@ impl Controller {
                     }
                     Err(RecvError::Closed) => break,
                 },
-                changed = next_change(&mut ended, &mut endpoints) => match changed {
+                changed = next_change(&mut runtimes) => match changed {
                     Ok(id) => reconcilers.wake(&id),
                     Err(RecvError::Lagged(_)) => reconcilers.wake_all(),
                     Err(RecvError::Closed) => break,
@@ -144,6 +133,11 @@ impl Controller {
             }
         }
         tokio::join!(reconcilers.stop(), backup_controllers.stop());
+        // The next leader reports them.
+        for id in self.view.instance_ids() {
+            self.metrics.forgot(&id);
+            self.world.backup_metrics.forgot(&id);
+        }
     }
 
     /// Sees to it that every instance has its work. All are there before the first begins: what one may do depends on what
@@ -159,11 +153,19 @@ impl Controller {
 
     /// Begins the work of an instance that has none.
     fn attend(&self, id: &InstanceId, reconcilers: &mut Queue<Reconciling>, backup_controllers: &mut Queue<BackingUp>) {
-        let is_there = self.view.instance(id).is_some();
+        if reconcilers.has(id) && backup_controllers.has(id) {
+            return;
+        }
+        let instance = self.view.instance(id);
+        let is_there = instance.is_some();
+        let Some(world) = instance.map_or_else(|| Some(self.world.clone()), |known| self.world.of(&known.value)) else {
+            tracing::error!(instance = %id, "it is not managed: its namespace is in none of the `networks`; add it, and restart");
+            return;
+        };
         let pace =
             || Pace { options: self.options.clone(), view: Arc::clone(&self.view), pause: self.options.shortest_pause };
         if is_there && !reconcilers.has(id) {
-            let reconciler = Reconciler::new(self.world.clone(), self.metrics.clone(), id.clone());
+            let reconciler = Reconciler::new(world.clone(), self.metrics.clone(), id.clone());
             let reconciler = reconciler.with_view(Arc::clone(&self.view));
             reconcilers.add(id.clone(), |_| Reconciling { reconciler, pace: pace() });
         }
@@ -171,7 +173,8 @@ impl Controller {
         let is_to_be_removed = || self.view.snapshots_of(id).iter().any(|snapshot| snapshot.deleting);
         if !backup_controllers.has(id) && (is_there || is_to_be_removed()) {
             backup_controllers.add(id.clone(), |woken| BackingUp {
-                controller: BackupController::new(self.world.clone(), id.clone()).woken_by(woken),
+                controller: BackupController::new(world, id.clone()).woken_by(woken),
+                leadership: Arc::clone(&self.world.leadership),
                 pace: pace(),
             });
         }
@@ -225,12 +228,13 @@ const LONGEST_INTERVAL: Duration = Duration::from_secs(600);
 /// A backup controller in the queue.
 struct BackingUp {
     controller: BackupController,
+    leadership: Arc<dyn Leadership>,
     pace: Pace,
 }
 
 impl Work for BackingUp {
     async fn reconcile(&mut self) -> Again {
-        match self.controller.reconcile().await {
+        match while_leading(self.leadership.as_ref(), self.controller.reconcile()).await {
             Ok(BackupOutcome::Gone) => Again::Never,
             Ok(BackupOutcome::Acted) => self.pace.after(&Reconciled::Acted),
             Ok(BackupOutcome::Failed) => self.pace.after(&Reconciled::Failed),

@@ -16,6 +16,7 @@ mod certificates;
 mod driver;
 mod error;
 mod failure;
+mod fence;
 mod metrics;
 mod observe;
 mod opened;

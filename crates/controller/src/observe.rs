@@ -9,9 +9,10 @@ use cetcd_core::{
     Instance, Status,
     certificates::Issued,
     clock::is_over,
+    condition::ConditionKind,
     internet::has_certificates,
     membership::Identity,
-    observed::{Observed, ObservedEndpoint, ObservedMember, Peer, SurvivorState},
+    observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState},
     plan::serves,
     presence::Doubt,
     prometheus::wanted_by,
@@ -20,7 +21,7 @@ use cetcd_etcd::{
     admin::Target,
     operator::{Alarm, AlarmKind, ClusterMember},
 };
-use cetcd_runtime::{MemberView, MembersView};
+use cetcd_runtime::{EndpointView, Layout, MemberView, MembersView};
 use cetcd_store::{Store, records};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
@@ -83,13 +84,17 @@ pub(crate) async fn observe(
     memory.certificates.clone_from(&certificates);
     pass_passwords(world, instance, memory).await?;
     let (seen, unobserved) = observe_runtime(world, instance, memory).await;
-    let endpoint = world.endpoints.observe(&instance.id).await?;
+    let endpoint = match world.endpoints.observe(&instance.id).await {
+        // One agent may run both. Nothing is decided by it then, and that members cannot be observed has to be reported.
+        Err(_) if unobserved.is_some() => endpoint_as_recorded(status),
+        seen => observed_endpoint(seen?, status),
+    };
     let mut views: BTreeMap<u32, MemberView> = seen.members.into_iter().map(|m| (m.ordinal, m)).collect();
     let ordinals: std::collections::BTreeSet<u32> =
         views.keys().copied().chain(status.members.iter().map(|m| m.ordinal)).collect();
     let unseen = unobserved.as_ref().or(seen.unlisted.as_ref());
     let former_leader = memory.leader.take().and_then(|ordinal| views.get(&ordinal));
-    let is_electing = former_leader.is_some_and(|leader| !leader.process.may_run());
+    let is_electing = former_leader.is_some_and(|leader| leader.process != Process::Running);
     let members = join_all(ordinals.into_iter().map(|ordinal| {
         let view = views.remove(&ordinal).ok_or(unseen);
         let certificates = certificates.clone();
@@ -99,16 +104,6 @@ pub(crate) async fn observe(
     let (members, not_let_in): (Vec<_>, Vec<_>) = members.into_iter().unzip();
     let leads = |member: &&ObservedMember| member.serving().is_some_and(|serving| serving.leader);
     memory.leader = members.iter().find(leads).map(|member| member.ordinal);
-    let endpoint = endpoint.map_or_else(ObservedEndpoint::default, |view| ObservedEndpoint {
-        serving: view.serving && Some(view.listen) == status.endpoint,
-        trouble: view.trouble,
-        crowded: view.crowded,
-        routed: true,
-        backends: view.backends,
-        draining: view.draining,
-        public: view.public,
-        revocations: view.revocations,
-    });
     let complete = certificates
         .as_ref()
         .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
@@ -133,7 +128,10 @@ pub(crate) async fn observe(
         Ok::<_, Error>(!policies.entries.is_empty())
     };
     let backup_policy = status.observed_generation > 0 || has_policy().await?;
+    let objects = world.objects.as_ref();
     Ok(Observed {
+        drift: objects.and_then(|objects| objects.drift(Layout { instance, status, members: &members })),
+        draining: objects.map(|objects| objects.draining()).unwrap_or_default(),
         credentials: complete && !status.members.is_empty(),
         issued: certificates.as_ref().map_or_else(Issued::default, |c| c.read.issued(instance, status)),
         installed: unobserved.is_some() || world.software.has(status.version(&instance.spec)).await?,
@@ -154,6 +152,24 @@ pub(crate) async fn observe(
         survivor_states,
         quarantine: seen.quarantine,
     })
+}
+
+fn observed_endpoint(view: Option<EndpointView>, status: &Status) -> ObservedEndpoint {
+    view.map_or_else(ObservedEndpoint::default, |view| ObservedEndpoint {
+        serving: view.serving && Some(view.listen) == status.endpoint,
+        trouble: view.trouble,
+        crowded: view.crowded,
+        routed: true,
+        backends: view.backends,
+        draining: view.draining,
+        public: view.public,
+        revocations: view.revocations,
+    })
+}
+
+fn endpoint_as_recorded(status: &Status) -> ObservedEndpoint {
+    let serving = status.conditions.iter().any(|known| known.kind == ConditionKind::EndpointServing && known.holds);
+    ObservedEndpoint { serving, routed: status.cluster_id.is_some(), ..ObservedEndpoint::default() }
 }
 
 /// What the runtime has of the members, or why that is not known.
@@ -342,7 +358,9 @@ async fn observe_survivors(
     let with_data = members.iter().filter(|member| !member.data.is_absent());
     let survivor_states = with_data.map(|member| async move {
         let target = target(instance, status.member(member.ordinal)?.client, certificates)?;
-        let runs = member.process.may_run();
+        // Clients are sent to a node that is cut off for as long as its answer is waited for.
+        let is_cut_off = world.objects.is_some() && member.process == Process::Unknown;
+        let runs = member.process.may_run() && !is_cut_off;
         let said = if runs { world.admin.status(&target).await.ok() } else { None };
         let Some(said) = said else {
             // One that was started again without a quorum does not answer.

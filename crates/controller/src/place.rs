@@ -35,6 +35,10 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
         reserved.extend([found.client, found.peer]);
         let run = status.run_config(&instance.spec);
         next.members.push(MemberRecord::placed(ordinal, subnet.to_owned(), zone, run, [found.client, found.peer]));
+        if world.objects.is_some() {
+            // A claim that terminates, or a pod on a lost node, must not meet its successor.
+            next.next_ordinal = Some(ordinal + 1);
+        }
     }
     next.members.sort_by_key(|member| member.ordinal);
     if next.cluster_token.is_empty() {

@@ -23,6 +23,7 @@ use crate::{
     absences::Absences,
     act::{Subject, act},
     failure::Failure,
+    fence,
     observe::{Memory, observe},
     operation,
     reading::Reading,
@@ -236,6 +237,7 @@ impl Reconciler {
             certificates: self.memory.certificates.as_ref(),
             issued: issued.as_ref(),
         };
+        fence::confirm(&self.world).await?;
         let outcome = do_action(&self.world, &self.metrics, &subject, rule, because, &action).await;
         if outcome.is_ok() {
             self.absences.did(&action);
@@ -279,7 +281,7 @@ async fn do_action(
     let id = &subject.instance.value.id;
     tracing::debug!(instance = %id, rule, %because, action = action.name(), ?action, "acting");
     let began = world.clock.now();
-    let outcome = act(world, subject, action).await;
+    let outcome = fence::while_leading(world.leadership.as_ref(), act(world, subject, action)).await;
     let took = world.clock.now().duration_since(began);
     metrics.acted(action.name(), outcome.is_ok(), took.as_secs_f64());
     match &outcome {

@@ -12,8 +12,8 @@ use cetcd_core::{
 };
 use jiff::Timestamp;
 
-/// The most that waits, should records fail for long: later ones say the same.
-const MOST: usize = 64;
+/// The most that waits, should records fail for long: later ones say the same, and all have to fit one transaction.
+const MOST: usize = 32;
 
 /// Events that are not recorded yet.
 #[derive(Debug, Default)]

@@ -2,9 +2,9 @@
 
 use std::sync::Arc;
 
-use cetcd_core::{Clock, Entropy, network::Networks, policies::Policies};
+use cetcd_core::{Clock, Entropy, Instance, epoch::Leadership, network::Networks, policies::Policies};
 use cetcd_etcd::operator::EtcdOperator;
-use cetcd_runtime::{Endpoints, Members, Software};
+use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Software};
 use cetcd_store::{Store, seal::Sealer};
 
 use crate::{
@@ -25,6 +25,12 @@ pub struct World {
     pub endpoints: Arc<dyn Endpoints>,
     /// Brings versions of etcd to where members run.
     pub software: Arc<dyn Software>,
+    /// Takes the place of those three for the instances that it runs: [`World::of`].
+    pub orchestrator: Option<Arc<dyn Orchestrator>>,
+    /// The objects of such an instance; absent in any other world than its own.
+    pub objects: Option<Arc<dyn Objects>>,
+    /// Whether this control plane may act.
+    pub leadership: Arc<dyn Leadership>,
     /// Asks live members.
     pub admin: Arc<dyn EtcdOperator>,
     /// Makes certificates.
@@ -52,4 +58,17 @@ pub struct World {
     /// Whether data that is not found is looked for again before it counts as lost. Only the simulation goes without, to
     /// show what that costs.
     pub confirms_loss: bool,
+}
+
+impl World {
+    /// The world with the runtime of `instance`; `None` where this control plane lacks it. Another runtime would find none of
+    /// its data.
+    pub fn of(&self, instance: &Instance) -> Option<Self> {
+        match self.orchestrator.as_ref().and_then(|orchestrator| orchestrator.runtime(instance)) {
+            Some(Orchestrated { members, endpoints, software, objects }) => {
+                Some(Self { members, endpoints, software, objects: Some(objects), ..self.clone() })
+            }
+            None => instance.spec.kubernetes.is_none().then(|| self.clone()),
+        }
+    }
 }

@@ -111,6 +111,18 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
+    /// Record that a member on an unreachable machine fills no place any more.
+    RetireMember {
+        /// Which.
+        ordinal: u32,
+    },
+    /// Quarantine the volume of a member that cannot be reached, and run nothing on it again.
+    AbandonMember {
+        /// Which.
+        ordinal: u32,
+    },
+    /// Create, change and delete an orchestrator's objects, so that they are what the recorded members need.
+    ApplyObjects,
     /// Take a snapshot that the upgrade to the wanted version could be undone with.
     TakeUpgradeSnapshot,
     /// Compact to the current revision, since a member ran out of space.
@@ -218,7 +230,13 @@ pub enum Action {
 impl Action {
     /// Whether it only brings back what the records say already: it may be done while nothing can be recorded.
     pub fn needs_no_record(&self) -> bool {
-        matches!(self, Self::RestartMembers { .. } | Self::ServeEndpoint { .. } | Self::DeliverCertificates { .. })
+        matches!(
+            self,
+            Self::RestartMembers { .. }
+                | Self::ServeEndpoint { .. }
+                | Self::DeliverCertificates { .. }
+                | Self::ApplyObjects
+        )
     }
 
     /// Whether it may take more than a moment: with the size of the data, or with what is brought from elsewhere.
@@ -261,6 +279,9 @@ impl Action {
             Self::MoveClients { .. } => "move_clients",
             Self::AbandonUpgrade { .. } => "abandon_upgrade",
             Self::DropMember { .. } => "drop_member",
+            Self::RetireMember { .. } => "retire_member",
+            Self::AbandonMember { .. } => "abandon_member",
+            Self::ApplyObjects => "apply_objects",
             Self::TakeUpgradeSnapshot => "take_upgrade_snapshot",
             Self::Compact => "compact",
             Self::Defragment { .. } => "defragment",

@@ -126,6 +126,9 @@ pub fn why_down(status: &Status, member: &ObservedMember, cluster_id: u64) -> Re
     let fact = match (&member.process, &member.health) {
         (Process::Absent, _) => Fact::NoProcess { ordinal },
         (Process::Exited { .. }, _) => return why_ended(status, member),
+        (Process::Unknown, Health::NotServing(why)) => {
+            return why_unresponsive(status, member, why).and(why_unobserved(member));
+        }
         (_, Health::NotServing(why)) => return why_unresponsive(status, member, why),
         _ if serves(member, cluster_id) => Fact::LostItsData { ordinal },
         (_, Health::Serving(serving)) if serving.cluster_id != cluster_id => Fact::InOtherCluster {
@@ -284,9 +287,17 @@ fn consistency(status: &Status, observed: &Observed) -> Found {
     (ConditionKind::DataConsistent, holds, reason)
 }
 
-/// Why the members cannot be observed; none where they can.
-fn unobserved(observed: &Observed) -> Option<Fact> {
-    observed.unobserved.clone().map(|doubt| Fact::MembersUnobserved { doubt })
+/// Why members cannot be observed; empty where all can.
+fn unobserved(observed: &Observed) -> Reason {
+    match observed.unobserved.clone() {
+        Some(doubt) => Fact::MembersUnobserved { doubt }.into(),
+        None => observed.members.iter().filter_map(why_unobserved).collect(),
+    }
+}
+
+fn why_unobserved(member: &ObservedMember) -> Option<Fact> {
+    let doubt = member.data.doubt().filter(|_| member.process == Process::Unknown)?;
+    Some(Fact::MemberUnobserved { ordinal: member.ordinal, doubt: doubt.clone() })
 }
 
 /// Whether the files of every member can be read. What a single observation missed is not reported.

@@ -8,7 +8,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     EtcdVersion, InstanceId,
+    network::OnKubernetes,
     operation::{Operation, Pause},
+    owner::Owner,
     task::TaskKind,
     tuning::Tuning,
     window::OwnWindow,
@@ -108,6 +110,12 @@ pub struct Spec {
     /// It is upgraded to new patches of its minor version without a request.
     #[serde(default)]
     pub auto_patch: bool,
+    /// Where its members are pods; they are processes where absent. It never changes.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kubernetes: Option<OnKubernetes>,
+    /// The custom resource that made it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<Owner>,
 }
 
 /// The instance can be reached from the internet, from those networks and from no others.
@@ -377,6 +385,8 @@ impl Spec {
             operation: None,
             window: None,
             auto_patch: false,
+            kubernetes: None,
+            owner: None,
         }
     }
 
@@ -412,6 +422,7 @@ impl Spec {
             delete_backups: other.delete_backups,
             deletion_protection: other.deletion_protection,
             pause: other.pause.clone(),
+            owner: other.owner.clone(),
             window: other.window.clone(),
             auto_patch: other.auto_patch,
             ..self

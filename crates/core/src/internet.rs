@@ -30,7 +30,7 @@ impl PublicAddress {
 }
 
 /// What the endpoint is to do beside its first address.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PublicRoute {
     /// Where it listens.
     pub listen: SocketAddr,

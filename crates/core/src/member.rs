@@ -89,6 +89,9 @@ pub const NOTHING_REVOKED: &[u8] = include_bytes!("nothing-revoked.crl");
 /// Where a member serves its metrics without TLS: a socket in its own folder, which no other user can open.
 pub const METRICS_SOCKET: &str = "metrics:0";
 
+/// Where a member in a pod serves its metrics and its health, without TLS.
+pub const METRICS_PORT: u16 = 2381;
+
 /// Where a runtime put the files of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberPaths {

@@ -58,6 +58,19 @@ pub struct Observed {
     pub survivor_states: Vec<SurvivorState>,
     /// Data of its members that nothing starts from any more.
     pub quarantine: QuarantineFolder,
+    /// What an orchestrator has otherwise than the instance needs it.
+    pub drift: Option<Drift>,
+    /// Members whose node is being drained, or whose pod is being evicted.
+    pub draining: Vec<u32>,
+}
+
+/// Objects of an orchestrator that are missing, differ, or are not needed any more.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Drift {
+    /// Which, by kind and name, and what the orchestrator answered where it refused a change.
+    pub objects: String,
+    /// Whether a change can be tried now. What was just tried waits, and keeps nothing else from being healed.
+    pub is_due: bool,
 }
 
 /// The hash of a member's keys.
@@ -197,7 +210,7 @@ pub enum Process {
     Absent,
     /// Runs.
     Running,
-    /// It could not be observed; [`Observed::unobserved`] says why.
+    /// It could not be observed; the doubt about its data says why.
     Unknown,
     /// Has ended.
     Exited {
@@ -267,7 +280,7 @@ pub struct ObservedEndpoint {
 }
 
 /// One observation of the public address of an endpoint.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ObservedPublic {
     /// Its desired state.
     pub route: PublicRoute,

@@ -15,6 +15,7 @@ mod inputs;
 mod internet;
 mod maintenance;
 mod membership;
+mod nodes;
 mod peer_urls;
 mod recovery;
 mod requested;

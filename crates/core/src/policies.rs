@@ -16,6 +16,8 @@ pub struct Policies {
     pub window: Option<Window>,
     /// How long the data of replaced members is kept in quarantine.
     pub quarantine_retention: SignedDuration,
+    /// How long the machine of a member may be unreachable before the member is replaced; for ever where absent.
+    pub replace_after: Option<SignedDuration>,
     /// Whether a prepaid instance lets no client in once its lease has ended; else it continues.
     pub isolate_expired: bool,
     /// When a disk is nearly full, so that what is kept in quarantine goes earlier.

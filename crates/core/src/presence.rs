@@ -26,7 +26,7 @@ pub enum Doubt {
         /// What the system said, with the number of the error.
         error: String,
     },
-    /// What runs the members did not let them be observed, and so it is for all of them. What they say themselves counts.
+    /// What runs the member did not let it be observed. What it says itself counts.
     Unobserved {
         /// When that began, in whole seconds.
         since: Timestamp,

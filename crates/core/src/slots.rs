@@ -25,7 +25,7 @@ pub fn slots_by<'a>(instance: &'a Instance, status: &'a Status, rank: impl Fn(&M
     surplus.sort_by_cached_key(|member| (rank(member), member.ordinal));
     let (mut kept, mut missing) = (Vec::new(), Vec::new());
     for subnet in instance.spec.slots() {
-        match surplus.iter().position(|member| member.subnet_id == subnet) {
+        match surplus.iter().position(|member| member.subnet_id == subnet && !member.retired) {
             Some(place) => kept.push(surplus.remove(place)),
             None => missing.push(subnet),
         }
@@ -34,7 +34,10 @@ pub fn slots_by<'a>(instance: &'a Instance, status: &'a Status, rank: impl Fn(&M
     Slots { kept, surplus, missing }
 }
 
-/// The lowest `count` ordinals that no recorded member has.
+/// The lowest `count` ordinals that new members may have.
 pub fn free_ordinals(status: &Status, count: usize) -> Vec<u32> {
-    (0..).filter(|ordinal| status.member(*ordinal).is_none()).take(count).collect()
+    (status.next_ordinal.unwrap_or_default()..)
+        .filter(|ordinal| status.member(*ordinal).is_none())
+        .take(count)
+        .collect()
 }

@@ -51,6 +51,9 @@ pub struct Status {
     pub public: Option<PublicAddress>,
     /// Every member that is or may be running, by ordinal. A record is written before the member is started.
     pub members: Vec<MemberRecord>,
+    /// No new member has a lower ordinal. It is raised where something of a member that left may remain under its name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next_ordinal: Option<u32>,
     /// How far the last upgrade came.
     #[serde(flatten)]
     pub upgrade: UpgradeState,
@@ -186,6 +189,9 @@ pub struct MemberRecord {
     /// do not.
     #[serde(default)]
     pub metrics_socket: bool,
+    /// Its machine was unreachable for too long: it fills no place any more, even if it comes back.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub retired: bool,
 }
 
 /// How often data was abandoned and made anew.
@@ -314,6 +320,7 @@ impl MemberRecord {
             restarted_unresponsive: 0,
             replaced: None,
             metrics_socket: true,
+            retired: false,
         }
     }
 

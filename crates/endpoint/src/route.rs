@@ -349,7 +349,7 @@ async fn pass_on(
             }
         };
         candidate.succeeded();
-        sockets::tune(&backend);
+        sockets::tune_for_member(&backend);
         let counters = &shared.counters;
         let (idle, place) = (shared.options.half_closed_idle, usage.place());
         let usage = usage.counted_in(&counted.answered);

@@ -14,6 +14,10 @@ const KEEPALIVE_IDLE: Duration = Duration::from_secs(30);
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(10);
 const KEEPALIVE_PROBES: u32 = 3;
 
+/// How long another machine may leave bytes unacknowledged.
+#[cfg(target_os = "linux")]
+const UNACKNOWLEDGED_MILLIS: u32 = 3000;
+
 /// How many connections may wait to be accepted, where the system allows as many. A client that finds the queue full tries
 /// again after a second.
 const BACKLOG: u32 = 4096;
@@ -34,6 +38,16 @@ pub fn tune(stream: &TcpStream) {
     let _ = sockopt::set_tcp_keepidle(stream, KEEPALIVE_IDLE);
     let _ = sockopt::set_tcp_keepintvl(stream, KEEPALIVE_INTERVAL);
     let _ = sockopt::set_tcp_keepcnt(stream, KEEPALIVE_PROBES);
+}
+
+/// The same for a connection to a member. It ends soon where the member's machine is cut off: the client's own connection is
+/// well, so the client cannot tell.
+pub fn tune_for_member(stream: &TcpStream) {
+    tune(stream);
+    #[cfg(target_os = "linux")]
+    if stream.peer_addr().is_ok_and(|member| !member.ip().is_loopback()) {
+        let _ = sockopt::set_tcp_user_timeout(stream, UNACKNOWLEDGED_MILLIS);
+    }
 }
 
 /// Whether a process of this machine listens there, without a connection that it would have to answer. False where

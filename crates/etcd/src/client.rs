@@ -250,9 +250,7 @@ impl EtcdAdmin for LiveAdmin {
 
     async fn have_passed_on(&self, members: &[Target], longest: Duration) -> bool {
         // A read takes the same way to the leader, after what came before it.
-        let reads = join_all(members.iter().map(|member| self.probe(member)));
-        let answers = tokio::time::timeout(longest, reads).await;
-        answers.is_ok_and(|answers| answers.iter().all(Result::is_ok))
+        join_all(members.iter().map(|member| self.probe_briefly(member, longest))).await.iter().all(Result::is_ok)
     }
 
     fn forget(&self, instance: &InstanceId) {

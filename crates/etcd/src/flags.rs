@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use cetcd_core::{
     EtcdVersion,
     instance::RunConfig,
-    member::{METRICS_SOCKET, MemberPaths, MemberSpec, Start},
+    member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec, Start},
 };
 
 /// Counts the releases that start members otherwise than the one before, with the same desired state. One that changes a flag
@@ -17,15 +17,32 @@ pub const REVISION: u32 = 4;
 
 /// The arguments, without the program itself, that `spec.run.version` of etcd is to be started with.
 pub fn command_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> {
+    // In its working folder. Metrics by TLS would be for those clients alone that the port for clients lets in.
+    listening_at([spec.client, spec.peer], &format!("unix://{METRICS_SOCKET}"), spec, paths).0
+}
+
+/// The same in a pod, where the member's addresses are those of its Service.
+pub fn pod_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> {
+    // Go listens on both families for this address.
+    let any = |port: u16| SocketAddr::from(([0, 0, 0, 0], port));
+    let listen = [spec.client.port(), spec.peer.port()].map(any);
+    let mut flags = listening_at(listen, &url(false, any(METRICS_PORT)), spec, paths);
+    // A peer connects from the address of its pod, which is in no certificate. The CA of peers issues to them alone.
+    let prefix = if spec.run.version.at_least(3, 6) { "" } else { "experimental-" };
+    flags.set(&format!("{prefix}peer-skip-client-san-verification"), true);
+    flags.0
+}
+
+fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberSpec, paths: &MemberPaths) -> Flags {
     let mut flags = Flags(Vec::with_capacity(32));
     flags.set("name", spec.name());
     flags.set("data-dir", paths.data.display());
 
     let client = url(spec.run.security.https, spec.client);
     let peer = url(true, spec.peer);
-    flags.set("listen-client-urls", &client);
+    flags.set("listen-client-urls", url(spec.run.security.https, clients));
     flags.set("advertise-client-urls", &client);
-    flags.set("listen-peer-urls", &peer);
+    flags.set("listen-peer-urls", url(true, peers));
     flags.set("initial-advertise-peer-urls", &peer);
     flags.set("initial-cluster", &spec.initial_cluster);
     flags.set("initial-cluster-token", &spec.token);
@@ -45,8 +62,7 @@ pub fn command_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> 
             }
         }
     }
-    // In its working folder. Metrics by TLS would be for those clients alone that the port for clients lets in.
-    flags.set("listen-metrics-urls", format_args!("unix://{METRICS_SOCKET}"));
+    flags.set("listen-metrics-urls", metrics);
     flags.set("peer-cert-file", paths.peer_cert.display());
     flags.set("peer-key-file", paths.peer_key.display());
     flags.set("peer-client-cert-auth", true);
@@ -61,7 +77,7 @@ pub fn command_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> 
         flags.set(flag, value);
     }
     for_version(&mut flags, &spec.run);
-    flags.0
+    flags
 }
 
 /// What differs between versions.
@@ -175,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_changes_what_members_are_started_with_counts_that_as_a_revision() {
+    fn a_change_of_what_members_are_started_with_counts_as_a_revision() {
         assert_eq!(
             (REVISION, digest()),
             (4, 0x0ca9_d4a0_b8ba_b331),

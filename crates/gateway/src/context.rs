@@ -34,6 +34,21 @@ pub struct Context {
 }
 
 impl Context {
+    /// For what the service asks for by itself, as the root user of an account.
+    pub(crate) fn of_service(account: &str, region: &str, now: Timestamp) -> Self {
+        Self {
+            request_id: Uuid::new_v4(),
+            account: account.into(),
+            user: account.into(),
+            secret_id: "".into(),
+            access: Access::ROOT,
+            region: region.into(),
+            language: Language::En,
+            source_ip: std::net::Ipv4Addr::LOCALHOST.into(),
+            now,
+        }
+    }
+
     /// What a reason says in the language of the request.
     pub(crate) fn text(&self, reason: &Reason) -> String {
         match self.language {

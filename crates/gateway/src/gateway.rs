@@ -28,11 +28,11 @@ use crate::metrics::{Held, Metrics, OK, UNKNOWN_ACTION};
 use crate::options::Options;
 use crate::payload::Payload;
 use crate::rate::Rates;
-use crate::replay::{Refusal, ReplayGuard};
+use crate::replay::{Once, ReplayGuard};
 use crate::response::response;
 use crate::service::Discovery;
 use crate::sign_in::SignIn;
-use crate::{Access, Context, Error, EventStreams};
+use crate::{Access, Context, Error, EventStreams, Replica};
 
 /// A request that takes longer is always logged.
 const SLOW: Duration = Duration::from_secs(1);
@@ -69,8 +69,10 @@ pub(crate) struct Inner<S> {
     /// Streams of changes, where there are any.
     pub(crate) streams: OnceLock<Arc<EventStreams>>,
     pub(crate) credentials: Arc<dyn Credentials>,
+    /// Where it is one of several.
+    replica: OnceLock<Replica>,
     service: S,
-    clock: Arc<dyn Clock>,
+    pub(crate) clock: Arc<dyn Clock>,
     keys: KeyCache,
     regions: Vec<Arc<str>>,
     no_region: Arc<str>,
@@ -120,6 +122,7 @@ impl<S: Dispatch> Gateway<S> {
                 changes: TaskTracker::new(),
                 audit: options.audit.clone().map(AuditLog::open).transpose()?,
                 streams: OnceLock::new(),
+                replica: OnceLock::new(),
                 service,
                 credentials,
                 clock,
@@ -156,6 +159,17 @@ impl<S: Dispatch> Gateway<S> {
     pub fn offer_sign_in(&self, sign_in: Arc<SignIn>) {
         // The second call brings the same value.
         let _ = self.inner.sign_in.set(sign_in);
+    }
+
+    /// Makes it one of several gateways over the same store. Once.
+    pub fn replicate(&self, replica: Replica) {
+        let _ = self.inner.replica.set(replica);
+    }
+
+    /// Waits until it shows what other gateways have stored.
+    pub(crate) async fn catch_up(&self) -> Result<(), ApiError> {
+        let Some(replica) = self.inner.replica.get() else { return Ok(()) };
+        Box::pin(replica.catch_up()).await
     }
 
     /// Whether an address may ask for anything more in this second.
@@ -258,6 +272,7 @@ impl<S: Dispatch> Gateway<S> {
 
         // Common parameters, then authentication.
         let common = Common::read(parts, &body, &mut trail.language)?;
+        self.catch_up().await?;
         let is_login = is_login(parts, &common);
         let pair = if is_login {
             Arc::new(KeyPair::anonymous(source_ip))
@@ -354,8 +369,12 @@ impl<S: Dispatch> Gateway<S> {
         let task = self.inner.changes.spawn(async move {
             let started = Instant::now();
             let inner = &gateway.inner;
+            let elsewhere = match once.as_ref().zip(inner.replica.get()) {
+                Some((once, replica)) => once.admit_among(replica, &context).await,
+                None => Ok(()),
+            };
             let admit = || match &once {
-                Some(once) => once.admit(&inner.replay, &context),
+                Some(once) => elsewhere.and_then(|()| once.admit(&inner.replay, &context)),
                 None => Ok(()),
             };
             let outcome = match &payload {
@@ -379,7 +398,7 @@ impl<S: Dispatch> Gateway<S> {
         task.await.unwrap_or_else(|_| Err(self.panicked(&failed, action)))
     }
 
-    fn audit(&self, record: &Record<'_>) {
+    pub(crate) fn audit(&self, record: &Record<'_>) {
         let Some(audit) = &self.inner.audit else { return };
         if let Err(line) = audit.record(record.line()) {
             self.inner.metrics.audit_lost.inc();
@@ -391,32 +410,6 @@ impl<S: Dispatch> Gateway<S> {
         self.inner.metrics.panics.inc();
         tracing::error!(request_id = %context.request_id, action = action.name, "the handler panicked");
         ApiError::internal().as_listed(action)
-    }
-}
-
-/// A changing request of signature v1, which is let through once.
-struct Once {
-    timestamp: i64,
-    nonce: u64,
-    signature: String,
-}
-
-impl Once {
-    fn admit(&self, guard: &ReplayGuard, context: &Context) -> Result<(), ApiError> {
-        let now = context.now.as_second();
-        match guard.admit(&context.secret_id, self.timestamp, self.nonce, &self.signature, now) {
-            Ok(()) => Ok(()),
-            Err(Refusal::Repeated) => Err(ApiError::new(
-                Code::AuthFailureSignatureFailure,
-                "The request repeats an earlier one exactly (same SecretId, Timestamp, Nonce and Signature), and it changes something. Sign it again with a new `Nonce`.",
-                "该请求与之前的请求完全相同（SecretId、Timestamp、Nonce、Signature 均相同）且会产生变更，请使用新的 `Nonce` 重新签名。",
-            )),
-            Err(Refusal::Full) => Err(ApiError::new(
-                Code::RequestLimitExceeded,
-                "Too many changing requests with signature v1 in the last minutes. Use `TC3-HMAC-SHA256`, or try again later.",
-                "近几分钟内使用签名方法 v1 的变更请求过多，请使用 `TC3-HMAC-SHA256` 或稍后重试。",
-            )),
-        }
     }
 }
 

@@ -6,14 +6,31 @@
 use std::collections::{BTreeMap, HashSet};
 use std::sync::{Mutex, PoisonError};
 
+use cetcd_api::{Code, Error as ApiError};
 use cetcd_signature::MAX_SKEW_SECONDS;
 use sha2::{Digest, Sha256};
+
+use crate::{Context, Replica};
 
 /// How many requests are remembered. Past it changing requests of signature v1 are refused, because one that cannot
 /// be remembered could be repeated.
 const CAPACITY: usize = 65_536;
 
-type Fingerprint = [u8; 32];
+pub(crate) type Fingerprint = [u8; 32];
+
+/// What a request is known by.
+pub(crate) fn fingerprint(secret_id: &str, timestamp: i64, nonce: u64, signature: &str) -> Fingerprint {
+    // The signature is one of known length and comes last, the numbers are of fixed length: no two requests
+    // run together to the same bytes.
+    Sha256::new()
+        .chain_update(timestamp.to_be_bytes())
+        .chain_update(nonce.to_be_bytes())
+        .chain_update(secret_id)
+        .chain_update([0])
+        .chain_update(signature.trim())
+        .finalize()
+        .into()
+}
 
 /// Remembers requests for as long as their timestamp would be accepted again.
 #[derive(Debug, Default)]
@@ -47,16 +64,7 @@ impl ReplayGuard {
         signature: &str,
         now: i64,
     ) -> Result<(), Refusal> {
-        // The signature is one of known length and comes last, the numbers are of fixed length: no two requests
-        // run together to the same bytes.
-        let fingerprint: Fingerprint = Sha256::new()
-            .chain_update(timestamp.to_be_bytes())
-            .chain_update(nonce.to_be_bytes())
-            .chain_update(secret_id)
-            .chain_update([0])
-            .chain_update(signature.trim())
-            .finalize()
-            .into();
+        let fingerprint = fingerprint(secret_id, timestamp, nonce, signature);
         let mut guard = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let seen = &mut *guard;
         while let Some(oldest) = seen.by_expiry.first_entry()
@@ -76,6 +84,43 @@ impl ReplayGuard {
         seen.by_expiry.entry(timestamp.saturating_add(MAX_SKEW_SECONDS)).or_default().push(fingerprint);
         Ok(())
     }
+}
+
+/// A changing request of signature v1, which is let through once.
+pub(crate) struct Once {
+    pub timestamp: i64,
+    pub nonce: u64,
+    pub signature: String,
+}
+
+impl Once {
+    /// Refuses it where another replica has seen it.
+    pub async fn admit_among(&self, replica: &Replica, context: &Context) -> Result<(), ApiError> {
+        let is_first =
+            replica.is_first(fingerprint(&context.secret_id, self.timestamp, self.nonce, &self.signature)).await?;
+        if is_first { Ok(()) } else { Err(repeated()) }
+    }
+
+    pub fn admit(&self, guard: &ReplayGuard, context: &Context) -> Result<(), ApiError> {
+        let now = context.now.as_second();
+        match guard.admit(&context.secret_id, self.timestamp, self.nonce, &self.signature, now) {
+            Ok(()) => Ok(()),
+            Err(Refusal::Repeated) => Err(repeated()),
+            Err(Refusal::Full) => Err(ApiError::new(
+                Code::RequestLimitExceeded,
+                "Too many changing requests with signature v1 in the last minutes. Use `TC3-HMAC-SHA256`, or try again later.",
+                "近几分钟内使用签名方法 v1 的变更请求过多，请使用 `TC3-HMAC-SHA256` 或稍后重试。",
+            )),
+        }
+    }
+}
+
+fn repeated() -> ApiError {
+    ApiError::new(
+        Code::AuthFailureSignatureFailure,
+        "The request repeats an earlier one exactly (same SecretId, Timestamp, Nonce and Signature), and it changes something. Sign it again with a new `Nonce`.",
+        "该请求与之前的请求完全相同（SecretId、Timestamp、Nonce、Signature 均相同）且会产生变更，请使用新的 `Nonce` 重新签名。",
+    )
 }
 
 #[cfg(test)]

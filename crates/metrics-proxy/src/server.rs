@@ -71,7 +71,5 @@ async fn follow(
 
 /// The instance whose metrics the holder of a certificate may read.
 fn instance_of(certificate: &CertificateDer<'_>) -> Option<InstanceId> {
-    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
-    let name = certificate.subject().iter_common_name().next()?.as_str().ok()?;
-    InstanceId::parse(name)
+    InstanceId::parse(&cetcd_pki::common_name(certificate)?)
 }

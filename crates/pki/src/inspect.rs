@@ -66,6 +66,12 @@ pub fn inspect(cert_pem: &str) -> Result<Info> {
     })
 }
 
+/// The common name in a certificate, DER.
+pub fn common_name(certificate: &[u8]) -> Option<String> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    certificate.subject().iter_common_name().next()?.as_str().ok().map(str::to_owned)
+}
+
 /// Runs `read` on the first certificate in `pem`.
 pub(crate) fn with_certificate<T>(pem: &str, read: impl FnOnce(&X509Certificate<'_>) -> Result<T>) -> Result<T> {
     for block in Pem::iter_from_buffer(pem.as_bytes()) {

@@ -12,6 +12,7 @@ use cetcd_core::{
     internet::{PublicAddress, PublicRoute},
     observed::ObservedPublic,
 };
+use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;
 
 use crate::{Error, Placement};
@@ -64,7 +65,7 @@ pub trait Endpoints: Send + Sync + 'static {
 }
 
 /// An endpoint as it should be.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointSpec {
     /// Its instance.
     pub instance: InstanceId,
@@ -79,7 +80,7 @@ pub struct EndpointSpec {
 }
 
 /// One observation of an endpoint.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndpointView {
     /// Where it listens.
     pub listen: SocketAddr,
@@ -102,7 +103,7 @@ pub struct EndpointView {
 }
 
 /// What went through an endpoint. Counters begin anew with its process.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Traffic {
     /// Connections of clients that are open.
     pub connections: u64,

@@ -1,6 +1,6 @@
 //! What a runtime could not do.
 
-use cetcd_core::{InstanceId, presence::Doubt};
+use cetcd_core::{InstanceId, epoch::Epoch, presence::Doubt};
 use serde::{Deserialize, Serialize};
 
 /// What a runtime could not do.
@@ -83,6 +83,23 @@ pub enum Error {
         /// Where it was asked.
         address: String,
         /// What happened instead.
+        reason: String,
+    },
+    /// An agent has heard from a later leader, or this control plane does not lead. Nothing was done.
+    #[error(
+        "the agent obeys the leader of epoch {newest} and later ones. If the metadata store was restored by hand, bring it back \
+         with `cetcd store migrate`, which begins a new epoch"
+    )]
+    Fenced {
+        /// The highest that the agent has seen.
+        newest: Epoch,
+    },
+    /// An orchestrator refused, or did not answer.
+    #[error("cannot {doing}: {reason}")]
+    Orchestrator {
+        /// What was tried, with the kind and name of the object.
+        doing: String,
+        /// What it said.
         reason: String,
     },
     /// Something did not happen in its time.

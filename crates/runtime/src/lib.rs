@@ -8,18 +8,22 @@ mod endpoints;
 mod error;
 mod fingerprint;
 mod members;
+mod orchestrator;
 pub mod process;
 mod software;
 
 use std::net::SocketAddr;
 
+use cetcd_core::InstanceId;
 use serde::{Deserialize, Serialize};
+use tokio::sync::broadcast::{Receiver, error::RecvError};
 
 pub use self::{
     endpoints::{EndpointSpec, EndpointView, Endpoints, Traffic},
     error::{Error, SystemError},
     fingerprint::Fingerprint,
     members::{MemberView, Members, MembersView, NewData, PlainSnapshot, Stop},
+    orchestrator::{Layout, Objects, Orchestrated, Orchestrator},
     process::{CommandLine, Launcher},
     software::Software,
 };
@@ -31,4 +35,9 @@ pub struct Placement {
     pub client: SocketAddr,
     /// For peers; an endpoint leaves it unused.
     pub peer: SocketAddr,
+}
+
+/// The next instance that any of several runtimes has news of. There is at least one.
+pub async fn next_change(runtimes: &mut [Receiver<InstanceId>]) -> Result<InstanceId, RecvError> {
+    futures::future::select_all(runtimes.iter_mut().map(|changes| Box::pin(changes.recv()))).await.0
 }

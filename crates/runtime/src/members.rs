@@ -113,6 +113,15 @@ pub struct PlainSnapshot {
     pub raise_by: u64,
 }
 
+impl PlainSnapshot {
+    /// Removes the file, once it was sent to where the data is.
+    pub async fn use_up(&self) {
+        if let Err(error) = tokio::fs::remove_file(&self.file).await {
+            tracing::warn!(file = %self.file.display(), %error, "the plain snapshot of a restore stays for now");
+        }
+    }
+}
+
 /// A member whose data is to be made of a snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewData {
@@ -167,4 +176,30 @@ pub struct MemberView {
     pub unlimited: Option<String>,
     /// The last lines of its output, where its process has ended.
     pub last_words: Option<String>,
+}
+
+impl MemberView {
+    /// A member that has a place, and neither process nor data.
+    pub fn empty(ordinal: u32) -> Self {
+        Self {
+            ordinal,
+            process: Process::Absent,
+            data: Presence::Absent,
+            restored: None,
+            outdated: false,
+            started_with: None,
+            doubt: None,
+            presents: None,
+            shown: None,
+            trusted: None,
+            disk_bytes: 0,
+            unlimited: None,
+            last_words: None,
+        }
+    }
+
+    /// A member whose machine cannot be reached.
+    pub fn unknown(ordinal: u32, why: Doubt) -> Self {
+        Self { process: Process::Unknown, data: Presence::Unknown(why), ..Self::empty(ordinal) }
+    }
 }

@@ -57,6 +57,8 @@ pub(crate) struct Gate {
     pub passed: u64,
     /// The control plane is dead: none of its effects happens any more.
     pub crashed: bool,
+    /// The control plane that runs now is of an epoch that has passed.
+    pub is_deposed: bool,
     /// The store takes no transaction before.
     pub store_locked_until: i64,
     /// The store answers nothing before.
@@ -73,6 +75,7 @@ impl Gate {
             weather: Weather::Calm,
             passed: 0,
             crashed: false,
+            is_deposed: false,
             store_locked_until: 0,
             store_away_until: 0,
             fate: Fate::Good,

@@ -1,14 +1,28 @@
-//! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`.
+//! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`.
 
 use std::{io::Write, process::ExitCode};
 
-use cetcd_sim::scenario::{self, Options};
+use cetcd_sim::{
+    replicas,
+    scenario::{self, Options},
+};
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    if let ["--replicas", range] = words.as_slice()
+        && let Some(mut seeds) = several(range)
+    {
+        let mut counts = replicas::Counts::default();
+        if let Err(failure) = seeds.try_for_each(|seed| replicas::run(seed, true, &mut counts)) {
+            print(&[failure]);
+            return ExitCode::FAILURE;
+        }
+        eprintln!("seeds {range} with three control planes: nothing wrong; {counts:?}");
+        return ExitCode::SUCCESS;
+    }
     let (seeds, trace) = match words.as_slice() {
         ["--seed", seed] => (one(seed), false),
         ["--seed", seed, "--trace"] | ["--trace", "--seed", seed] => (one(seed), true),

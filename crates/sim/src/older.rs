@@ -12,9 +12,6 @@ use futures::FutureExt;
 
 use crate::{Fault, Sim, audit::Audit, sim::State};
 
-/// So many operations fit into a transaction.
-const MOST_OPS: usize = 100;
-
 /// What is in the store now.
 fn entries(sim: &Sim) -> Vec<Entry> {
     let range = sim.store().range("").now_or_never().and_then(Result::ok);
@@ -39,9 +36,7 @@ impl Sim {
         let gone = was.iter().filter(|entry| !old.contains_key(entry.key.as_str()));
         let gone = gone.map(|entry| Op::Delete { key: entry.key.clone() });
         let back = copy.iter().map(|entry| Op::put(entry.key.clone(), entry.value.clone()));
-        let ops: Vec<Op> = gone.chain(back).collect();
-        for some in ops.chunks(MOST_OPS) {
-            let txn = some.iter().cloned().fold(Txn::new(), Txn::then);
+        for txn in Txn::batches(gone.chain(back)) {
             let done = self.store().txn(txn).now_or_never().is_some_and(|outcome| outcome.is_ok());
             if !done {
                 self.state().host.violations.push("the copy of the store cannot be put back".to_owned());

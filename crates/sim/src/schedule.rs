@@ -96,6 +96,11 @@ impl Schedule {
         }
     }
 
+    /// One that acts through `world`.
+    pub(crate) fn through(sim: &Sim, world: World) -> Self {
+        Self { world, ..Self::new(sim) }
+    }
+
     /// The same with a controller of backups beside every reconciler.
     #[must_use]
     pub fn keeping_backups(self) -> Self {

@@ -80,6 +80,8 @@ pub(crate) struct State {
     pub faults: Faults,
     /// What is reported of data and is not true.
     pub lies: Lies,
+    /// Members whose agents cannot be reached, and since when.
+    pub unreachable: BTreeMap<(InstanceId, u32), Timestamp>,
     /// An earlier copy of the store.
     pub copy: Vec<Entry>,
     /// Instances whose members are not those that the store knows, since it is an older copy.
@@ -111,6 +113,7 @@ impl Sim {
             restored: 0,
             faults: Faults::default(),
             lies: Lies::default(),
+            unreachable: BTreeMap::new(),
             copy: Vec::new(),
             outdated: BTreeSet::new(),
             edits_to_come: Vec::new(),
@@ -119,7 +122,7 @@ impl Sim {
             automatic_recovery: false,
             held: BTreeMap::new(),
         };
-        // Nothing watches this store, and nothing in it has a lease.
+        // Nothing watches this store, and its leases end when they are revoked.
         let store = MemoryStore::with_history(Arc::new(ManualClock::new(Timestamp::UNIX_EPOCH)), 1);
         Self(Arc::new(Shared { state: Mutex::new(state), store }))
     }
@@ -142,6 +145,9 @@ impl Sim {
             members: Arc::new(fakes::SimMembers(self.clone())),
             endpoints: Arc::new(fakes::SimEndpoints(self.clone())),
             software: Arc::new(fakes::SimMembers(self.clone())),
+            orchestrator: None,
+            objects: None,
+            leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
             admin: Arc::new(fakes::SimEtcd(self.clone())),
             issuer: Arc::new(fakes::SimIssuer(self.clone())),
             certificates: OpenedCertificates::default(),
@@ -215,6 +221,13 @@ impl Sim {
 
 impl State {
     pub fn draw_fate(&mut self, what: &str) -> Fate {
+        let names = |(id, ordinal): &(InstanceId, u32)| what.split(' ').any(|word| word == id.member_name(*ordinal));
+        if self.unreachable.keys().any(names) {
+            return Fate::FailBefore;
+        }
+        if self.gate.is_deposed && !crate::replicas::is_read(what) {
+            self.host.violations.push(format!("a leader whose epoch has passed does this: {what}"));
+        }
         self.gate.draw(what, &mut self.rng)
     }
 

@@ -48,9 +48,11 @@ pub(crate) struct Carrier {
 impl Carrier {
     /// Gives `new` what `old` has and this release does not know.
     pub(crate) fn carry(&mut self, old: &Entry, new: &mut Entry) {
-        let Some((_, reread)) = TYPES.iter().find(|(prefix, _)| new.key.starts_with(prefix)) else { return };
+        if !is_carried(&new.key) {
+            return;
+        }
         let is_own = self.own.get(&new.key) == Some(&old.mod_revision);
-        match (!is_own).then(|| grafted(&old.value, &new.value, *reread)).flatten() {
+        match (!is_own).then(|| with_unknown_fields(old, &new.value)).flatten() {
             Some(value) => {
                 new.value = value;
                 self.own.remove(&new.key);
@@ -63,6 +65,17 @@ impl Carrier {
     pub(crate) fn forget(&mut self, key: &str) {
         self.own.remove(key);
     }
+}
+
+/// Whether the record at `key` is of a type whose unknown fields survive.
+pub fn is_carried(key: &str) -> bool {
+    TYPES.iter().any(|(prefix, _)| key.starts_with(prefix))
+}
+
+/// What is to be written in place of `new`, where `old` has fields that this release does not know.
+pub fn with_unknown_fields(old: &Entry, new: &[u8]) -> Option<Bytes> {
+    let (_, reread) = TYPES.iter().find(|(prefix, _)| old.key.starts_with(prefix))?;
+    grafted(&old.value, new, *reread)
 }
 
 /// `new` with the unknown fields of `old`; `None` where there are none, or where this release would then read something else.

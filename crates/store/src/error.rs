@@ -21,7 +21,7 @@ pub enum Error {
     #[error("lease {0} does not exist (unknown, revoked or expired): grant a new one")]
     LeaseNotFound(LeaseId),
     /// A time to live of zero, or past [`crate::MAX_TTL`].
-    #[error("a lease lives from one millisecond up to 366 days")]
+    #[error("a lease lives for whole seconds, up to 366 days")]
     InvalidTtl,
     /// The key cannot be stored.
     #[error("invalid key {key:?}: {reason}")]
@@ -44,8 +44,8 @@ pub enum Error {
     /// Another process holds the write lock; nothing was changed.
     #[error("the store is locked by another process: try again")]
     Busy,
-    /// The disk or the file system takes no writes, or the file is no longer the one on disk. Whether the change was made is
-    /// unknown.
+    /// The disk or the file system takes no writes, the file is no longer the one on disk, or no quorum of etcd answers.
+    /// Whether the change was made is unknown.
     #[error("the store takes no changes: {reason}")]
     Unwritable {
         /// What is wrong, with paths and the system's error.
@@ -54,6 +54,12 @@ pub enum Error {
     /// The transaction would have been applied. It was not, since its caller only wanted to know that.
     #[error("nothing is written in a dry run")]
     DryRun,
+    /// Only the leader may do that, and this control plane is not, or no longer. Nothing was changed.
+    #[error("this control plane does not lead")]
+    NotLeader,
+    /// The store is in the middle of a migration, was left by one, or is not fit for one.
+    #[error("{0}")]
+    Migration(String),
     /// The store was closed.
     #[error("the store is closed")]
     Closed,
@@ -175,7 +181,7 @@ impl Error {
 
     /// Whether the store takes no changes at present.
     pub fn is_refusal_of_changes(&self) -> bool {
-        matches!(self, Error::Busy | Error::Unwritable { .. })
+        matches!(self, Error::Busy | Error::Unwritable { .. } | Error::NotLeader)
     }
 
     /// All of it on one line: what failed, and each cause beneath.

@@ -3,6 +3,7 @@
 //! ```text
 //!   Store ── get · range · txn(compare, then) · watch(from revision) · leases
 //!     ├── memory::MemoryStore    for tests and the seeded simulation: no threads, no timers
+//!     ├── cetcd-store-etcd       for several control planes, which hold an [`election`]
 //!     └── sqlite::SqliteStore    the embedded default: WAL, one writer thread, two readers
 //! ```
 //!
@@ -17,14 +18,16 @@
 //! - [`seal`] keeps secrets encrypted at rest: values that hold secrets are sealed before they are
 //!   put, under a key that is not in the store.
 
-mod carried;
+pub mod carried;
 mod clock;
 mod effect;
+pub mod election;
 mod error;
 pub mod events;
 pub mod issued;
 pub mod memory;
 pub mod metrics_proxy;
+pub mod migrate;
 pub mod passwords;
 pub mod records;
 mod retry;
@@ -47,6 +50,7 @@ use std::time::Duration;
 pub use clock::ManualClock;
 pub use error::{Error, Result};
 pub use retry::retry;
+pub use sqlite::Trouble;
 pub use txn::{Compare, MAX_KEY_BYTES, MAX_TXN_ITEMS, MAX_VALUE_BYTES, Op, Txn};
 pub use types::{Entry, Event, EventKind, LeaseId, Range, Selection, TxnOutcome, prefix_end};
 pub use watch::Watch;
@@ -61,8 +65,8 @@ pub const DEFAULT_HISTORY: u64 = 10_000;
 pub const MAX_TTL: Duration = Duration::from_secs(366 * 24 * 3600);
 
 /// Refuses a time to live that no store accepts.
-pub(crate) fn check_ttl(ttl: Duration) -> Result<()> {
-    if ttl.as_millis() == 0 || ttl > MAX_TTL {
+pub fn check_ttl(ttl: Duration) -> Result<()> {
+    if ttl.is_zero() || ttl.subsec_nanos() != 0 || ttl > MAX_TTL {
         return Err(Error::InvalidTtl);
     }
     Ok(())
@@ -86,7 +90,7 @@ pub trait Store: Send + Sync + 'static {
         Ok(Range { revision, entries: entries.collect() })
     }
 
-    /// Applies `then` where every comparison holds, else `otherwise`; one revision, all or
+    /// Applies `then` where every comparison holds; one revision, all or
     /// nothing, durable when this returns. A comparison that fails is not an error:
     /// [`TxnOutcome::succeeded`] is false.
     ///
@@ -101,7 +105,7 @@ pub trait Store: Send + Sync + 'static {
     async fn watch(&self, prefix: &str, from_revision: u64) -> Result<Watch>;
 
     /// A new lease: the keys put with it go when nothing kept it alive for `ttl`.
-    /// `ttl` is between a millisecond and [`MAX_TTL`].
+    /// `ttl` is whole seconds, up to [`MAX_TTL`].
     async fn grant(&self, ttl: Duration) -> Result<LeaseId>;
 
     /// Gives the lease its whole time to live again, from now.
@@ -109,6 +113,11 @@ pub trait Store: Send + Sync + 'static {
 
     /// Ends the lease and deletes its keys in one revision.
     async fn revoke(&self, id: LeaseId) -> Result<()>;
+
+    /// The revision that the store is at, whichever process wrote last.
+    async fn revision(&self) -> Result<u64> {
+        Ok(self.range(election::LEADER).await?.revision)
+    }
 
     /// The revision of the last transaction that this process knows of, without any I/O; `None` where that is unknown.
     /// What a [`view::View`] shows at that revision is as new as what a read would give.

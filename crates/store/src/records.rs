@@ -63,6 +63,8 @@ pub const PROMETHEUS_STATUS: &str = "/prometheus-status/";
 
 /// Prefix of every key pair of the API. Only one field of each is sealed.
 pub const KEY_PAIRS: &str = "auth/keys/";
+/// Prefix of all records of accounts: users, key pairs, policies.
+pub const ACCOUNTS: &str = "auth/";
 
 /// Key of an instance's desired state.
 pub fn instance_key(id: &InstanceId) -> String {

@@ -15,7 +15,7 @@ mod leftovers;
 pub mod recover;
 mod seals;
 
-pub use seals::identity;
+pub use seals::{has_canary_of, identity, is_sealed, seal};
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -49,7 +49,17 @@ pub struct State {
 impl State {
     /// Opens the state in `dir`, or makes it where there never was any.
     pub async fn open(dir: &Path) -> Result<Self> {
+        Self::open_with(dir, None).await
+    }
+
+    /// The same with a key from elsewhere, which is taken where `dir` has none.
+    pub async fn open_with(dir: &Path, key: Option<&MasterKey>) -> Result<Self> {
         let first_start = begin_first_start(dir)?;
+        if let Some(key) = key
+            && !exists(&dir.join(KEY_FILE))?
+        {
+            key.save(dir.join(KEY_FILE))?;
+        }
         let state = match &first_start {
             Some(_) if Peek::open(&dir.join(STORE_FILE))?.is_err() => begin_anew(dir).await?,
             _ => Self::open_present(dir).await?,

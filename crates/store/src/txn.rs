@@ -4,14 +4,14 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::{Entry, Error, LeaseId, Result};
+use crate::{Entry, Error, Event, EventKind, LeaseId, Result};
 
 /// The longest key, in bytes.
 pub const MAX_KEY_BYTES: usize = 1024;
-/// The longest value, in bytes.
+/// The most bytes of all values of one transaction.
 pub const MAX_VALUE_BYTES: usize = 1024 * 1024;
-/// The most comparisons and operations of one transaction, together.
-pub const MAX_TXN_ITEMS: usize = 1024;
+/// The most operations of one transaction, and the most comparisons. etcd takes 128 by default.
+pub const MAX_TXN_ITEMS: usize = 100;
 
 /// A condition on one key. As in etcd, the revisions and the version of an absent key are 0.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -137,6 +137,17 @@ pub enum Op {
 }
 
 impl Op {
+    fn bytes(&self) -> usize {
+        if let Self::Put { value, .. } = self { value.len() } else { 0 }
+    }
+
+    fn touches(&self, other: &str) -> bool {
+        match self {
+            Self::Put { key, .. } | Self::Delete { key } => key == other,
+            Self::DeletePrefix { prefix } => other.starts_with(prefix),
+        }
+    }
+
     /// Sets `key` to `value`.
     pub fn put(key: impl Into<String>, value: impl Into<Bytes>) -> Self {
         Self::Put { key: key.into(), value: value.into(), lease: None }
@@ -174,10 +185,9 @@ impl fmt::Debug for Op {
     }
 }
 
-/// Comparisons, and the changes to make where all of them hold or where one does not.
+/// Comparisons, and the changes to make where all of them hold.
 ///
-/// Operations apply in order, later ones on top of earlier ones; what a watcher sees is the net
-/// effect, at most one event a key. A transaction that changes nothing makes no revision.
+/// As in etcd, a key that is put is in no other operation. A transaction that changes nothing makes no revision.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[must_use = "a transaction does nothing until a store runs it"]
 pub struct Txn {
@@ -185,8 +195,6 @@ pub struct Txn {
     pub compare: Vec<Compare>,
     /// Applied where all hold.
     pub then: Vec<Op>,
-    /// Applied where one does not.
-    pub otherwise: Vec<Op>,
 }
 
 impl Txn {
@@ -204,12 +212,6 @@ impl Txn {
     /// Adds a change for when all conditions hold.
     pub fn then(mut self, op: Op) -> Self {
         self.then.push(op);
-        self
-    }
-
-    /// Adds a change for when one condition does not hold.
-    pub fn otherwise(mut self, op: Op) -> Self {
-        self.otherwise.push(op);
         self
     }
 
@@ -234,31 +236,54 @@ impl Txn {
     }
 
     /// Refuses what no store accepts, before any store looks at it.
-    pub(crate) fn validate(&self) -> Result<()> {
-        let items = self.compare.len() + self.then.len() + self.otherwise.len();
-        if items > MAX_TXN_ITEMS {
-            return Err(Error::TooLarge {
-                what: "the number of a transaction's conditions and changes".to_owned(),
-                size: items,
-                limit: MAX_TXN_ITEMS,
-            });
-        }
+    pub fn validate(&self) -> Result<()> {
+        let within = |what: &str, size, limit| {
+            if size > limit { Err(Error::TooLarge { what: what.to_owned(), size, limit }) } else { Ok(()) }
+        };
+        within("the number of a transaction's conditions", self.compare.len(), MAX_TXN_ITEMS)?;
+        within("the number of a transaction's changes", self.then.len(), MAX_TXN_ITEMS)?;
+        within("the size of a transaction's values in bytes", self.then.iter().map(Op::bytes).sum(), MAX_VALUE_BYTES)?;
         self.compare.iter().try_for_each(|compare| check_key(compare.key()))?;
-        self.then.iter().chain(&self.otherwise).try_for_each(|op| match op {
-            Op::Put { key, value, .. } => {
-                check_key(key)?;
-                if value.len() > MAX_VALUE_BYTES {
-                    return Err(Error::TooLarge {
-                        what: format!("the value of {key:?} (in bytes)"),
-                        size: value.len(),
-                        limit: MAX_VALUE_BYTES,
-                    });
-                }
-                Ok(())
+        self.then.iter().try_for_each(|op| match op {
+            Op::Put { key, .. } if self.then.iter().filter(|other| other.touches(key)).count() > 1 => {
+                Err(Error::InvalidKey {
+                    key: key.clone(),
+                    reason: "a transaction that puts a key does nothing else to it",
+                })
             }
-            Op::Delete { key } => check_key(key),
+            Op::Put { key, .. } | Op::Delete { key } => check_key(key),
             Op::DeletePrefix { .. } => Ok(()),
         })
+    }
+
+    /// Whether the events of one revision are what this transaction does.
+    pub fn made(&self, events: &[Event]) -> bool {
+        let does = |op: &Op, event: &Event| match (op, &event.kind) {
+            (Op::Put { key, value, lease }, EventKind::Put(put)) => {
+                (key, value, lease) == (&put.key, &put.value, &put.lease)
+            }
+            (Op::Delete { .. } | Op::DeletePrefix { .. }, EventKind::Delete { key }) => op.touches(key),
+            _ => false,
+        };
+        let mut puts = self.then.iter().filter(|op| matches!(op, Op::Put { .. }));
+        puts.all(|op| events.iter().any(|event| does(op, event)))
+            && events.iter().all(|event| self.then.iter().any(|op| does(op, event)))
+    }
+
+    /// Any number of changes, in order, in as few transactions as the limits allow.
+    pub fn batches(ops: impl IntoIterator<Item = Op>) -> Vec<Self> {
+        let (mut all, mut bytes): (Vec<Self>, _) = (Vec::new(), 0);
+        for op in ops {
+            bytes += op.bytes();
+            match all.last_mut() {
+                Some(last) if last.then.len() < MAX_TXN_ITEMS && bytes <= MAX_VALUE_BYTES => last.then.push(op),
+                _ => {
+                    bytes = op.bytes();
+                    all.push(Self::new().then(op));
+                }
+            }
+        }
+        all
     }
 }
 

@@ -83,6 +83,8 @@ type ByAge = BTreeMap<(Timestamp, InstanceId), Arc<Instance>>;
 
 #[derive(Debug, Default)]
 struct Tables {
+    /// No record of accounts has changed since this revision.
+    accounts_revision: u64,
     instances: BTreeMap<InstanceId, Record<Arc<Instance>>>,
     /// By account and region, oldest first.
     by_owner: BTreeMap<(String, String), ByAge>,
@@ -146,7 +148,7 @@ impl View {
 
     async fn reload(&self, store: &Arc<dyn Store>) -> Result<crate::Watch> {
         let all = store.select(&SHOWN).await?;
-        let mut tables = Tables::default();
+        let mut tables = Tables { accounts_revision: all.revision, ..Tables::default() };
         // Each is dropped once it is read, so that the store is not in memory twice.
         for entry in all.entries {
             tables.put(&entry);
@@ -169,6 +171,9 @@ impl View {
         {
             let mut tables = self.tables.write().unwrap_or_else(std::sync::PoisonError::into_inner);
             for event in events {
+                if event.key().starts_with(records::ACCOUNTS) {
+                    tables.accounts_revision = event.revision;
+                }
                 let about = about(event.key());
                 // One that goes away has no owner any more once that is applied, one that comes has none before.
                 let mut touch = |tables: &Tables| {
@@ -216,6 +221,11 @@ impl View {
     /// The revision that the view has reached.
     pub fn revision(&self) -> u64 {
         *self.revision.borrow()
+    }
+
+    /// No user, key pair or policy has changed from this revision up to that of the view.
+    pub fn accounts_revision(&self) -> u64 {
+        self.read().accounts_revision
     }
 
     /// Moves whenever a record changed.

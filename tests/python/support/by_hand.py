@@ -46,6 +46,16 @@ class ByHand:
                 process.kill()
                 process.wait()
 
+    def kill(self, place):
+        self.processes[place].kill()
+        self.processes[place].wait()
+
+    def revive(self, *places):
+        for place in places:
+            self._start(place, self.version)
+        for place in places:
+            self._wait(place)
+
     def roll(self, version):
         for place in sorted(range(len(self.ports)), key=self.leads):
             if self.leads(place):

@@ -71,11 +71,11 @@ class SteadyWriter(threading.Thread):
     client does; a try that fails is made again at once, on a new connection where there is one address. Remembers what was acknowledged and when, and each thing that
     cannot be if nothing is lost."""
 
-    def __init__(self, urls, certificates, disk=None):
+    def __init__(self, urls, certificates, disk=None, deadline=GIVEN_UP_AFTER):
         """`disk`: a folder of the disk under the cluster; its own pauses are then taken out of the gaps."""
         super().__init__(daemon=True)
         self.disk = Disk(disk) if disk else None
-        self.urls, self.certificates = urls, certificates
+        self.urls, self.certificates, self.deadline = urls, certificates, deadline
         self.acknowledged, self.times, self.wrong = {}, [], []
         self.failures = []
         self.revision = 0
@@ -88,14 +88,14 @@ class SteadyWriter(threading.Thread):
         while not self.over.is_set():
             number += 1
             key = f"steady/{number % KEYS:05}"
-            revision = self._insist(lambda client, key=key, number=number: client.put(key, str(number), GIVEN_UP_AFTER))
+            revision = self._insist(lambda client, key=key, number=number: client.put(key, str(number), self.deadline))
             if revision is None:
                 break
             self.times.append(time.monotonic())
             self._saw(revision, f"put {number}", self.revision + 1)
             self.acknowledged[key] = number
             if number % 20 == 0:
-                read = self._insist(lambda client, key=key: client.read(key, GIVEN_UP_AFTER))
+                read = self._insist(lambda client, key=key: client.read(key, self.deadline))
                 if read is None:
                     break
                 self._saw(read[0], f"read {number}", self.revision)

@@ -114,7 +114,7 @@ def _birth(api, version, size):
     etcd = wait_until_running(api, instance, 5)
     assert etcd["Name"] == "whole-life" and etcd["Description"] == "made by an official client"
     assert etcd["VpcId"] == VPC and etcd["Version"] == version and etcd["DeletionProtection"] is False
-    assert re.fullmatch(r"https://127\.\d+\.\d+\.\d+:\d+", etcd["Endpoint"])
+    assert re.fullmatch(r"https://(127|198)\.\d+\.\d+\.\d+:\d+", etcd["Endpoint"])
     assert [member["Name"] for member in etcd["Members"]] == [f"{instance}-etcd-{place}" for place in range(size)]
     assert {member["Status"] for member in etcd["Members"]} == {"Running"}
     assert {member["Version"].removeprefix("v") for member in etcd["Members"]} == {version.removeprefix("v")}
@@ -181,6 +181,7 @@ def _end(api, server, instance, etcd):
     nothing_left(server, instance)
     host, port = etcd["Endpoint"].removeprefix("https://").split(":")
     with socket.socket() as probe:
+        probe.settimeout(2)  # nothing answers for a Service that is gone
         assert probe.connect_ex((host, int(port))) != 0, f"{etcd['Endpoint']} still listens"
 
 

@@ -166,8 +166,8 @@ class Server:
         return {"CETCD_RUNTIME_AGENT": self.agent_address, "CETCD_RUNTIME_AGENT_CERTIFICATES": str(certificates / "control-plane")}
 
     def start_agent_again(self):
-        """After it was killed, while serve goes on."""
-        self._run_agent(self.agent_environment)
+        """After it was killed, while serve goes on. Answers what a serve needs to find it."""
+        return self._run_agent(self.agent_environment)
 
     def _end_agent(self):
         self.agent.terminate()

@@ -18,7 +18,8 @@ PREFIX = "cetcd"
 class Storage:
     """moto's server behind a port of ours. What it holds outlives the cut, as a disk outlives the death of its server."""
 
-    def __init__(self):
+    def __init__(self, host="127.0.0.1"):
+        self.host = host
         prepared = subprocess.run([str(ROOT / "scripts/test-env"), "s3"], capture_output=True, text=True, check=False)
         if prepared.returncode == 3:
             pytest.skip(prepared.stderr.strip())
@@ -34,11 +35,11 @@ class Storage:
 
     def settings(self):
         """What makes serve, and the command line, keep backups here."""
-        return {"CETCD_BACKUP_URL": f"s3://{BUCKET}/{PREFIX}?endpoint=http://127.0.0.1:{self.port}",
+        return {"CETCD_BACKUP_URL": f"s3://{BUCKET}/{PREFIX}?endpoint=http://{self.host}:{self.port}",
                 "CETCD_BACKUP_ACCESS_KEY_ID": "AKIDEXAMPLE", "CETCD_BACKUP_SECRET_ACCESS_KEY": "a secret"}
 
     def up(self):
-        listener = socket.create_server(("127.0.0.1", self.port), reuse_port=False)
+        listener = socket.create_server((self.host, self.port), reuse_port=False)
         self.port = listener.getsockname()[1]
         with self.lock:
             self.listener = listener

@@ -3,6 +3,7 @@
 import contextlib
 import json
 import sqlite3
+from datetime import UTC, datetime, timedelta
 
 
 def edit(server, key, change):
@@ -12,3 +13,9 @@ def edit(server, key, change):
         record = json.loads(value)
         change(record)
         store.execute("UPDATE entries SET value = ? WHERE key = ?", (json.dumps(record).encode(), key))
+
+
+def never_due(server, instance, policy):
+    """Lets a policy with a long interval have had its first run, which would come at some moment of its first hour."""
+    ago = lambda days: f"{datetime.now(UTC) - timedelta(days):%Y-%m-%dT%H:%M:%SZ}"
+    edit(server, f"/policies/{instance}/{policy}", lambda record: record.update({"created_at": ago(2), "last_slot": ago(1)}))

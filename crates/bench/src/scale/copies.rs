@@ -5,15 +5,12 @@ use std::{fs, path::Path};
 use anyhow::{Context, Result, ensure};
 use cetcd_core::InstanceId;
 use cetcd_store::{
-    Entry, Store, Txn,
+    Entry, Op, Store, Txn,
     records::{ADDRESSES, EVENTS, secrets_prefix},
     seal::Sealer,
 };
 
 use super::members::Presented;
-
-/// Operations in a transaction.
-const AT_ONCE: usize = 100;
 
 /// Where it is kept what members present.
 const PRESENTED: &str = "presented.json";
@@ -27,8 +24,7 @@ pub async fn make(store: &dyn Store, sealer: &Sealer, id: &InstanceId, count: us
         .filter(|entry| !entry.key.starts_with(ADDRESSES) && !entry.key.starts_with(EVENTS))
         .collect();
     ensure!(!of_it.is_empty(), "there is no instance {id}");
-    let mut txn = Txn::new();
-    let mut operations = 0;
+    let mut ops = Vec::new();
     for number in 0..count {
         let copy = format!("etcd-{number:08}");
         for entry in &of_it {
@@ -39,13 +35,11 @@ pub async fn make(store: &dyn Store, sealer: &Sealer, id: &InstanceId, count: us
                 let text = std::str::from_utf8(&entry.value).with_context(|| format!("{} is no text", entry.key))?;
                 renamed(text, id, &copy, number).into_bytes()
             };
-            txn = txn.put(key, value);
-            operations += 1;
+            ops.push(Op::put(key, value));
         }
-        if operations + of_it.len() > AT_ONCE || number + 1 == count {
-            store.txn(std::mem::replace(&mut txn, Txn::new())).await?;
-            operations = 0;
-        }
+    }
+    for txn in Txn::batches(ops) {
+        store.txn(txn).await?;
     }
     Ok(())
 }

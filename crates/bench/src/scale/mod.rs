@@ -5,6 +5,7 @@ mod copies;
 mod etcd;
 mod members;
 pub mod service;
+mod store;
 
 use std::{
     fs::File,
@@ -44,7 +45,7 @@ const SETTLE: Duration = Duration::from_secs(30);
 const REST: Duration = Duration::from_secs(30);
 
 /// How long anything may take that is waited for.
-const LIMIT: Duration = Duration::from_secs(60);
+const LIMIT: Duration = Duration::from_secs(180);
 
 /// Changes that are asked for, one after the other.
 const CHANGES: usize = 10;
@@ -54,6 +55,7 @@ const KILLED: usize = 1000;
 
 /// What one size came to.
 struct Figures {
+    store: &'static str,
     instances: usize,
     resident: f64,
     cores: f64,
@@ -72,7 +74,9 @@ pub async fn measure(scale: &Scale, dir: &Path, revision: Option<String>) -> Res
     for count in &scale.instances {
         let home = dir.join(count.to_string());
         let log = home.join("serve.log");
-        all.push(of(*count, &home).await.with_context(|| format!("the service's log ends with:\n{}", tail(&log)))?);
+        all.push(
+            of(*count, &home, None).await.with_context(|| format!("the service's log ends with:\n{}", tail(&log)))?,
+        );
     }
     let mut section = Section::new("scale");
     for figures in &all {
@@ -84,15 +88,24 @@ pub async fn measure(scale: &Scale, dir: &Path, revision: Option<String>) -> Res
         let measure = format!("processor time an instance, {} against {}", last.instances, first.instances);
         section.rows.push(Row::new(measure, "").ratio_to_hold(ratio, Target::AtMost(1.2)));
     }
+    if let Some(count) = scale.instances.last() {
+        let home = dir.join("with-etcd");
+        let store = store::Store::start(&home)?;
+        section.rows.extend(rows(&of(*count, &home, Some(&store.address)).await?));
+    }
     Ok(Report { machine, quick: false, sections: vec![section] })
 }
 
 fn rows(figures: &Figures) -> Vec<Row> {
-    let Figures { instances, resident, cores, ready, acted, restarted, describe, tasks } = figures;
+    let Figures { store, instances, resident, cores, ready, acted, restarted, describe, tasks } = figures;
     let killed = KILLED.min(*instances);
     let row = |measure: &str, value: f64, unit: &'static str, limit: f64| {
         let shown = if value < 10.0 { format!("{value:.2} {unit}") } else { format!("{value:.0} {unit}") };
-        Row::new(format!("{instances} instances: {measure}"), shown).figure_to_hold(value, unit, Target::AtMost(limit))
+        Row::new(format!("{instances} instances, {store}: {measure}"), shown).figure_to_hold(
+            value,
+            unit,
+            Target::AtMost(limit),
+        )
     };
     vec![
         row("resident memory at rest", *resident, "MiB", 400.0),
@@ -105,17 +118,17 @@ fn rows(figures: &Figures) -> Vec<Row> {
     ]
 }
 
-async fn of(count: usize, home: &Path) -> Result<Figures> {
+async fn of(count: usize, home: &Path, etcd: Option<&str>) -> Result<Figures> {
     std::fs::create_dir_all(home)?;
     eprintln!("{count} instances: making them");
-    let mut service = Service::start(home).await?;
+    let mut service = Service::start(home, etcd).await?;
     let id = service.first_instance().await?;
     service.say(&format!("copy {id} {}", count - 1))?;
     service.hear("copied")?;
     service.stop().await?;
     eprintln!("{count} instances: starting");
     let began = Instant::now();
-    let mut service = Service::start(home).await?;
+    let mut service = Service::start(home, etcd).await?;
     let ready = began.elapsed().as_secs_f64();
     eprintln!("{count} instances: ready after {ready:.1} s; leaving them alone");
     tokio::time::sleep(SETTLE).await;
@@ -134,7 +147,8 @@ async fn of(count: usize, home: &Path) -> Result<Figures> {
     service.say(&format!("kill {}", KILLED.min(count)))?;
     let restarted = service.hear("restarted")?.trim().parse::<f64>()? / 1000.0;
     service.stop().await?;
-    Ok(Figures { instances: count, resident: held, cores, ready, acted, restarted, describe, tasks })
+    let store = if etcd.is_some() { "etcd" } else { "SQLite" };
+    Ok(Figures { store, instances: count, resident: held, cores, ready, acted, restarted, describe, tasks })
 }
 
 /// The service, and the way to tell it what happens to its members.
@@ -146,12 +160,12 @@ struct Service {
 }
 
 impl Service {
-    async fn start(home: &Path) -> Result<Self> {
+    async fn start(home: &Path, etcd: Option<&str>) -> Result<Self> {
         let data = home.join("data");
         let _ = std::fs::remove_file(data.join("api.url"));
         let log = File::create(home.join("serve.log"))?;
         let mut command = Command::new(std::env::current_exe()?);
-        command.arg("simulated").arg(&data).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
+        command.arg("simulated").arg(&data).args(etcd).stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(log);
         let mut child = command.spawn().context("cannot start the service")?;
         let output = child.stdout.take().context("it has no output")?;
         let (send, heard) = channel();

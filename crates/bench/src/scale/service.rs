@@ -20,7 +20,8 @@ use cetcd_gateway::{
     service::{Limits, PrometheusCatalogue, Queues, Service},
 };
 use cetcd_monitor::Monitor;
-use cetcd_store::{Store, state::State, view::View};
+use cetcd_store::{Store, seal::Sealer, state::State, view::View};
+use cetcd_store_etcd::EtcdStore;
 use clap::Args;
 use jiff::{SignedDuration, Timestamp};
 use rand::RngCore;
@@ -42,6 +43,8 @@ const REGION: &str = "ap-guangzhou";
 pub struct Simulated {
     /// Its data directory
     dir: PathBuf,
+    /// An etcd as its store, HOST:PORT
+    etcd: Option<String>,
 }
 
 /// Draws from the system.
@@ -55,13 +58,18 @@ impl Entropy for SystemEntropy {
 
 /// Runs the service until its standard input ends.
 pub fn run(simulated: &Simulated) -> Result<()> {
-    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(serve(&simulated.dir))
+    tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(serve(simulated))
 }
 
-async fn serve(dir: &Path) -> Result<()> {
+async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
     fs::create_dir_all(dir)?;
     let mut state = State::open(dir).await?;
-    let store: Arc<dyn Store> = Arc::new(state.store.clone());
+    let store: Arc<dyn Store> = match shared {
+        Some(etcd) => Arc::new(
+            EtcdStore::open(&cetcd_store_etcd::Options { endpoints: vec![etcd.clone()], ..Default::default() }).await?,
+        ),
+        None => Arc::new(state.store.clone()),
+    };
     let stop = CancellationToken::new();
     keys::ensure_root(store.as_ref(), &state.sealer, Timestamp::now()).await?;
     let accounts = Accounts::open(Arc::clone(&store), state.sealer.clone(), stop.clone()).await?;
@@ -76,6 +84,9 @@ async fn serve(dir: &Path) -> Result<()> {
         members: Arc::clone(&members) as _,
         endpoints: Arc::clone(&members) as _,
         software: Arc::clone(&members) as _,
+        orchestrator: None,
+        objects: None,
+        leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
         admin: Arc::clone(&etcd) as _,
         issuer: Arc::new(PkiIssuer::default()),
         certificates: OpenedCertificates::default(),
@@ -107,6 +118,7 @@ async fn serve(dir: &Path) -> Result<()> {
         networks: Arc::new(Networks::default()),
         regions: vec![REGION.to_owned()],
         versions: Arc::new(Versions),
+        images: Vec::new(),
         members: Arc::clone(&etcd) as _,
         clusters: Arc::clone(&etcd) as _,
         transfers: Arc::new(|_| None),
@@ -122,7 +134,10 @@ async fn serve(dir: &Path) -> Result<()> {
     };
     let credentials = credentials(store.as_ref(), &accounts).await?;
     let options = cetcd_gateway::Options { requests_per_second: 0, ..cetcd_gateway::Options::default() };
-    let gateway = Gateway::new(options, service, accounts, Arc::new(Mutex::default()))?;
+    let gateway = Gateway::new(options, service, Arc::clone(&accounts) as _, Arc::new(Mutex::default()))?;
+    if shared.is_some() {
+        gateway.replicate(cetcd_gateway::Replica::new(Arc::clone(&store), Arc::clone(&view), accounts));
+    }
     let listener = cetcd_endpoint::listen(([127, 0, 0, 1], 0).into())?;
     fs::write(dir.join("credentials.env"), credentials)?;
     fs::write(dir.join("api.url"), format!("http://{}", listener.local_addr()?))?;
@@ -136,7 +151,7 @@ async fn serve(dir: &Path) -> Result<()> {
         // As `cetcd serve` is: once every instance was observed.
         let _ = first.await;
         gateway.set_ready(true);
-        obey(dir, &state, &members).await?;
+        obey(dir, store.as_ref(), &state.sealer, &members).await?;
         stop.cancel();
         anyhow::Ok(())
     };
@@ -146,14 +161,14 @@ async fn serve(dir: &Path) -> Result<()> {
 }
 
 /// Does what standard input says, a line each, until it ends.
-async fn obey(dir: &Path, state: &State, members: &Members) -> Result<()> {
+async fn obey(dir: &Path, store: &dyn Store, sealer: &Sealer, members: &Members) -> Result<()> {
     let mut lines = BufReader::new(tokio::io::stdin()).lines();
     while let Some(line) = lines.next_line().await? {
         let words: Vec<&str> = line.split(' ').collect();
         match words[..] {
             ["copy", id, count] => {
                 let id = InstanceId::parse(id).context("no instance ID")?;
-                copies::make(&state.store, &state.sealer, &id, count.parse()?).await?;
+                copies::make(store, sealer, &id, count.parse()?).await?;
                 // Each gets certificates of its own.
                 while members.presented().len() < 3 * members.view.instance_count() {
                     tokio::time::sleep(Duration::from_millis(200)).await;

@@ -18,21 +18,15 @@ use tokio_util::sync::CancellationToken;
 
 use super::{Global, output::inform};
 use crate::{
-    log, serve,
-    settings::{Flags, Log, RecoveryPolicy},
+    agent, log, serve,
+    settings::{Flags, Log},
 };
 
 /// Worker threads of the endpoint at most: it only copies bytes.
 const ENDPOINT_THREADS: usize = 4;
 
 /// Runs the service until SIGTERM or SIGINT, or until the terminal is closed that it was started in.
-pub fn serve(
-    global: &Global,
-    listen: Option<SocketAddr>,
-    config: Option<&Path>,
-    recovery_policy: Option<RecoveryPolicy>,
-) -> Result<()> {
-    let flags = Flags { data_dir: global.data_dir.clone(), listen, recovery_policy };
+pub fn serve(config: Option<&Path>, flags: Flags) -> Result<()> {
     let settings = serve::settings(config, flags)?;
     let _log = log::start(&settings.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("cetcd").build()?;
@@ -55,20 +49,49 @@ pub fn serve(
             }
             asked.cancel();
         });
-        serve::serve(settings, reload, stop).await
+        Box::pin(serve::serve(settings, reload, stop)).await
     })
 }
 
 /// Runs members for a service in another process until SIGTERM.
 pub fn agent(global: &Global, listen: SocketAddr, certificates: PathBuf, config: Option<&Path>) -> Result<()> {
-    let flags = Flags { data_dir: global.data_dir.clone(), listen: None, recovery_policy: None };
+    let flags = Flags { data_dir: global.data_dir.clone(), ..Flags::default() };
     let settings = serve::settings(config, flags)?;
     let _log = log::start(&settings.log)?;
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("agent").build()?;
     runtime.block_on(async {
         let signalled = stop_signal()?;
-        serve::agent(&settings, listen, certificates, signalled).await
+        agent::of_host(&settings, listen, certificates, signalled).await
     })
+}
+
+/// What the containers of an instance on Kubernetes run.
+#[derive(Debug, clap::Subcommand)]
+pub enum Pod {
+    /// Copy this binary to where the next container finds it
+    Install { to: PathBuf },
+    /// Be the agent of this pod
+    Run {
+        dir: PathBuf,
+        #[arg(long)]
+        certificates: PathBuf,
+        #[arg(long)]
+        port: u16,
+    },
+}
+
+/// Runs one of them; the agent until SIGTERM.
+pub fn pod(command: Pod) -> Result<()> {
+    match command {
+        Pod::Install { to } => std::fs::copy(std::env::current_exe()?, &to)
+            .map(drop)
+            .with_context(|| format!("cannot write {}", to.display())),
+        Pod::Run { dir, certificates, port } => {
+            let _log = log::start(&Log::default())?;
+            let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+            runtime.block_on(async { agent::of_pod(&dir, port, certificates, stop_signal()?).await })
+        }
+    }
 }
 
 /// Runs the endpoint of a host until SIGTERM.

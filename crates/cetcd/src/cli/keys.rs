@@ -4,7 +4,7 @@
 use anyhow::{Context, Result};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_gateway::accounts::{self, NewKey, keys, users};
-use cetcd_store::{Store, seal::Sealer, state::State};
+use cetcd_store::{Store, seal::Sealer};
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 use serde_json::json;
@@ -52,13 +52,13 @@ pub fn run(global: &Global, command: Keys) -> Result<()> {
 }
 
 /// Works on the state in the data directory, beside the service or without it.
-pub fn on_host(global: &Global, work: impl AsyncFnOnce(&State) -> Result<()>) -> Result<()> {
+pub fn on_host(global: &Global, work: impl AsyncFnOnce(&state::State) -> Result<()>) -> Result<()> {
     let dir = global.data_dir();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     runtime.block_on(async {
         let state = state::open_present(&dir).await?;
         work(&state).await?;
-        Ok(state.store.close().await?)
+        state.close().await
     })
 }
 

@@ -153,6 +153,8 @@ enum Command {
         /// What decides that a cluster continues without a quorum [default: manual]
         #[arg(long, value_enum, value_name = "POLICY")]
         recovery_policy: Option<RecoveryPolicy>,
+        #[command(flatten)]
+        store: crate::settings::Store,
     },
     /// Make an instance and wait until it runs
     Create(create::Create),
@@ -279,6 +281,9 @@ enum Command {
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
+    /// What the containers of an instance on Kubernetes run
+    #[command(hide = true, subcommand)]
+    Pod(background::Pod),
     /// Make the certificates by which an agent and a service know each other
     #[command(hide = true)]
     AgentCertificates {
@@ -319,11 +324,15 @@ pub fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Agent { listen, certificates, config } => {
             background::agent(&global, listen, certificates, config.as_deref())?;
         }
+        Command::Pod(command) => background::pod(command)?,
         Command::AgentCertificates { dir, address } => {
             cetcd_agent::certificates::issue(&dir, address, jiff::Timestamp::now())?;
         }
-        Command::Serve { listen, config, recovery_policy } => {
-            background::serve(&global, listen, config.as_deref(), recovery_policy)?;
+        Command::Serve { listen, config, recovery_policy, store } => {
+            background::serve(
+                config.as_deref(),
+                Flags { data_dir: global.data_dir.clone(), listen, recovery_policy, store },
+            )?;
         }
         Command::Completions { shell, names } => help::completions(shell, names)?,
         Command::Manual { dir } => help::manual(&dir)?,

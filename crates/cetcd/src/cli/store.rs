@@ -9,8 +9,9 @@ use cetcd_store::{
     Store,
     records::{self, INSTANCES},
     seal::MasterKey,
+    sqlite::SqliteStore,
     state::{
-        CREDENTIALS_FILE, KEY_FILE, State,
+        CREDENTIALS_FILE, KEY_FILE, STORE_FILE, State,
         recover::{self, Search, Source},
     },
 };
@@ -22,8 +23,8 @@ use super::{
 };
 use crate::{
     copies, serve,
-    settings::Flags,
-    state::{self, DataDir},
+    settings::{self, Flags},
+    state::{self, Backend, DataDir, shared},
     system::write_private,
 };
 
@@ -54,6 +55,14 @@ pub enum Stores {
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
+    /// Move all records to the etcd that --store names, or back to SQLite; no service may run
+    Migrate {
+        /// Move them into the data directory
+        #[arg(long, conflicts_with = "url", required_unless_present = "url")]
+        to_sqlite: bool,
+        #[command(flatten)]
+        to: settings::Store,
+    },
 }
 
 /// Runs one of them.
@@ -64,6 +73,9 @@ pub fn run(global: &Global, command: Stores) -> Result<()> {
         match command {
             Stores::Backup { file, without_key } => backup(&dir, &file, !without_key).await,
             Stores::Restore { file, key } => restore(&dir, &file, key).await,
+            Stores::Migrate { to_sqlite, to } => {
+                migrate(&dir, (!to_sqlite).then(|| to.or(settings::Store::default()))).await
+            }
             Stores::Recover { files, config } => recover(&dir, &files, config.as_deref()).await,
         }
     })
@@ -78,11 +90,17 @@ fn key_file_of(file: &Path) -> PathBuf {
 
 async fn backup(dir: &Path, file: &Path, with_key: bool) -> Result<()> {
     let state = state::open_present(dir).await?;
-    let revision = state.store.copy_to(file).await?;
-    // What is found without any file named is as new as this one.
-    State::keep_copy(&state.store, dir).await?;
+    let revision = match &state.backend {
+        Backend::Embedded(State { store, .. }) => {
+            let revision = store.copy_to(file).await?;
+            // What is found without any file named is as new as this one.
+            State::keep_copy(store, dir).await?;
+            revision
+        }
+        Backend::Shared(store) => shared::copy_to(store, dir, file).await?,
+    };
     let instances = state.store.range(INSTANCES).await?.entries.len();
-    state.store.close().await?;
+    state.close().await?;
     say!("{}", file.display())?;
     inform!("the store at revision {revision}, with {instances} instances; its secrets are sealed");
     if with_key {
@@ -92,6 +110,34 @@ async fn backup(dir: &Path, file: &Path, with_key: bool) -> Result<()> {
         inform!("the key opens all of them: keep it in another place than the copy");
     }
     inform!("to bring it back: cetcd --data-dir DIR store restore {}", file.display());
+    Ok(())
+}
+
+async fn migrate(dir: &Path, to: Option<settings::Store>) -> Result<()> {
+    let dir = DataDir::claim(dir)?;
+    let (from, now) = (state::open_present(&dir.path).await?, SystemClock.now());
+    let is_embedded = matches!(from.backend, Backend::Embedded(_));
+    let count = if let Some(to) = &to {
+        if is_embedded {
+            from.store.txn(cetcd_store::Txn::new().delete(shared::HOST)).await?;
+            shared::is_host(&from.store, &dir.path).await?;
+        }
+        cetcd_store::migrate::migrate(&from.store, &shared::connect(to).await?, now).await?
+    } else {
+        anyhow::ensure!(!is_embedded, "the store of {} is SQLite already", dir.path.display());
+        let to = SqliteStore::open(dir.path.join(STORE_FILE))?;
+        let count = cetcd_store::migrate::migrate(&from.store, &to, now).await?;
+        to.close().await?;
+        count
+    };
+    shared::remember(&dir.path, to.as_ref())?;
+    // It is of the former store, and `recover` would take it for newer than those to come.
+    std::fs::remove_file(recover::kept_copy(&dir.path)).ok();
+    from.close().await?;
+    inform!("{count} records were moved, and the former store is not served any more. Start `cetcd serve`");
+    if to.is_some() {
+        inform!("other control planes need the same --store, and a copy of {}", dir.path.join(KEY_FILE).display());
+    }
     Ok(())
 }
 
@@ -116,15 +162,27 @@ async fn recover(dir: &Path, files: &[PathBuf], config: Option<&Path>) -> Result
     if files.is_empty()
         && let Ok(state) = state::open_present(&dir.path).await
     {
-        state.store.close().await?;
+        state.close().await?;
         inform!("nothing is lost: the store in {} is whole, and its key is there", dir.path.display());
         return Ok(());
+    }
+    if let Some(etcd) = shared::remembered(&dir.path)?.filter(|_| files.is_empty()) {
+        let unknown =
+            "the store may not be lost, and nothing was changed. If it is, name a copy, or recover in a new --data-dir";
+        shared::connect(&etcd).await?.revision().await.context(unknown)?;
     }
     let settings = serve::settings(config, Flags { data_dir: Some(dir.path.clone()), ..Flags::default() })?;
     let fetched = tempfile::tempdir_in(&dir.path).context("cannot make a folder for copies")?;
     let mut keys = recover::keys_in(&dir.path);
     keys.extend(files.iter().map(|file| key_file_of(file)));
-    let mut found = recover::search(&[recover::stores_in(&dir.path), files.to_vec()].concat(), &keys);
+    keys.extend(settings.store.master_key.clone());
+    // Beside a store in etcd, the database in the data directory is what a migration left.
+    let own = if shared::remembered(&dir.path)?.is_some() {
+        vec![recover::kept_copy(&dir.path)]
+    } else {
+        recover::stores_in(&dir.path)
+    };
+    let mut found = recover::search(&[own, files.to_vec()].concat(), &keys);
     if found.sources.is_empty() {
         // Older than what is here, if anything is: only where nothing is.
         match copies::fetch(&settings, &dir.path, fetched.path()).await {
@@ -163,6 +221,12 @@ async fn put_in_place(dir: &Path, source: Option<&Source>, key: Option<&Path>) -
     let stamp = format!("{}-{:03}", now.strftime("%Y%m%dT%H%M%SZ"), now.subsec_millisecond());
     let quarantined = dir.join("lost-stores").join(stamp);
     let moved = recover::put_in_place(dir, source, key, &quarantined).await?;
+    if shared::remembered(dir)?.is_some() {
+        shared::remember(dir, None)?;
+        inform!(
+            "the store is SQLite now, and no control plane may run on the former etcd; `cetcd store migrate --store URL` moves it to an empty one"
+        );
+    }
     if !moved.is_empty() {
         inform!("what was there is kept in {}", quarantined.display());
     }
@@ -190,7 +254,7 @@ async fn report(dir: &Path) -> Result<()> {
         if status.may_have_formed && !instance.spec.deleting {
             inform!("  it was being created when the copy was made; that goes on, unless clients used it since");
         }
-        if found != recorded {
+        if found != recorded && instance.spec.kubernetes.is_none() {
             inform!(
                 "  its members changed after the copy was made: {recorded:?} are on record, and {found:?} in {}/runtime/members/{}. \
                  None is removed for that; `cetcd get {1}` says what does not fit",
@@ -207,7 +271,7 @@ async fn report(dir: &Path) -> Result<()> {
             dir.display()
         );
     }
-    state.store.close().await?;
+    state.close().await?;
     inform!("{} instances are known; start `cetcd serve`, which takes their members over as they run", known.len());
     Ok(())
 }

@@ -121,7 +121,7 @@ fn on_the_host(
     let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
     runtime.block_on(async {
         let state = state::open_present(&dir).await?;
-        let (store, sealer): (Arc<dyn Store>, _) = (Arc::new(state.store), state.sealer);
+        let (store, sealer): (Arc<dyn Store>, _) = (state.store, state.sealer);
         let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
         let backups = Arc::new(storage::backups(&settings, Path::new(&dir), &store, &sealer, admin)?);
         work(backups, store).await

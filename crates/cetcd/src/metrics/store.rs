@@ -25,3 +25,20 @@ impl Collector for Store {
         ConstGauge::new(is_writable).encode(family)
     }
 }
+
+/// Whether this control plane is the one that acts.
+pub struct Leader(pub std::sync::Arc<dyn cetcd_core::epoch::Leadership>);
+
+impl fmt::Debug for Leader {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("Leader").field(&self.0.epoch()).finish()
+    }
+}
+
+impl Collector for Leader {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let family =
+            encoder.encode_descriptor("cetcd_leader", "Whether this control plane leads", None, MetricType::Gauge)?;
+        ConstGauge::new(i64::from(self.0.epoch().is_some())).encode(family)
+    }
+}

@@ -15,7 +15,7 @@ use toml::{Table, Value};
 use super::{RecoveryPolicy, Settings, check};
 
 /// The tables of [`Settings`]: `CETCD_LIMITS_REQUESTS_PER_SECOND` is `limits.requests_per_second`.
-const TABLES: [&str; 19] = [
+const TABLES: [&str; 21] = [
     "alerts",
     "audit",
     "backup",
@@ -26,6 +26,7 @@ const TABLES: [&str; 19] = [
     "grafana",
     "identity",
     "internet",
+    "kubernetes",
     "limits",
     "log",
     "maintenance",
@@ -33,6 +34,7 @@ const TABLES: [&str; 19] = [
     "prometheus",
     "recovery",
     "runtime",
+    "store",
     "tls",
     "upgrade",
 ];
@@ -46,6 +48,8 @@ pub struct Flags {
     pub listen: Option<SocketAddr>,
     /// `--recovery-policy`.
     pub recovery_policy: Option<RecoveryPolicy>,
+    /// `--store` and those beside it.
+    pub store: super::Store,
 }
 
 /// Reads the settings. `environment` is the process's own in production.
@@ -81,6 +85,7 @@ pub fn load(
     if let Some(policy) = flags.recovery_policy {
         settings.recovery.policy = policy;
     }
+    settings.store = flags.store.or(settings.store);
     check(&settings)?;
     Ok(settings)
 }
@@ -126,6 +131,8 @@ const TEXTS: [&str; 4] =
 /// Puts one variable into the table; answers whether it can name a setting.
 fn overlay(table: &mut Table, name: &str, text: &str) -> bool {
     let value = if TEXTS.contains(&name) { Value::String(text.to_owned()) } else { parse(text) };
+    // As the flag is called.
+    let name = if name == "store" { "store_url" } else { name };
     for section in TABLES {
         if let Some(key) = name.strip_prefix(section).and_then(|rest| rest.strip_prefix('_')) {
             let section = table.entry(section).or_insert_with(|| Value::Table(Table::new()));

@@ -171,6 +171,15 @@ pub(super) async fn end_unresponsive(world: &World, subject: &Subject<'_>, ordin
     Ok(world.members.stop(id, ordinal, Stop::Gracefully).await?)
 }
 
+/// Records that the member fills no place any more.
+pub(super) async fn retire(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
+    let mut status = subject.status.value.clone();
+    for record in status.members.iter_mut().filter(|record| record.ordinal == ordinal) {
+        record.retired = true;
+    }
+    write_status(world, subject, &status).await
+}
+
 /// Forgets a member that is in no cluster and of which nothing is left: its record, addresses, certificates.
 pub(super) async fn drop_record(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
     let id = &subject.instance.value.id;

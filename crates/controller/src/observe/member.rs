@@ -40,11 +40,13 @@ pub(super) async fn observe(
         (None, Some(Doubt::Unobserved { .. })) => Process::Unknown,
         (None, _) => Process::Absent,
     };
+    // Clients are sent to it for as long as its answer is waited for.
+    let is_cut_off = view.is_some() && process == Process::Unknown;
     let health = match status.member(ordinal) {
         // A member of an instance that goes away is not asked: its answer would change nothing.
         Some(record) if process.may_run() && !instance.spec.deleting => {
             match target(instance, record.client, certificates.as_deref()) {
-                Some(target) => match probe(world, &target, is_electing).await {
+                Some(target) => match probe(world, &target, is_electing || is_cut_off).await {
                     Ok(serving) => Health::Serving(serving),
                     Err(error) => {
                         refused = is_not_root(&error).then(|| error.to_string());
@@ -56,7 +58,7 @@ pub(super) async fn observe(
         }
         _ => Health::NotAsked,
     };
-    let presents = view.as_ref().and_then(|view| {
+    let presents = view.as_ref().filter(|_| !is_cut_off).and_then(|view| {
         let wanted = certificates.as_ref()?.prints.get(&ordinal)?;
         let compared = view.presents.as_ref().map_or(OnDisk::OtherKeys, |presents| presents.compare(wanted));
         let is_invalid = view.shown.is_some_and(|shown| !shown.holds(world.clock.now()));
@@ -96,6 +98,6 @@ pub(super) async fn observe(
     (seen, refused)
 }
 
-async fn probe(world: &World, target: &Target, is_electing: bool) -> Result<Serving, cetcd_etcd::Error> {
-    if is_electing { world.admin.probe_briefly(target, DURING_ELECTION).await } else { world.admin.probe(target).await }
+async fn probe(world: &World, target: &Target, is_urgent: bool) -> Result<Serving, cetcd_etcd::Error> {
+    if is_urgent { world.admin.probe_briefly(target, DURING_ELECTION).await } else { world.admin.probe(target).await }
 }

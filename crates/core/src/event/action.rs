@@ -52,6 +52,7 @@ pub fn of_action(
         Action::EndUnresponsive { ordinal } => warning(EventKind::MemberEnded).member(*ordinal),
         Action::Quarantine { .. } if status.quorum.recovery().is_some() => recovery(RecoveryStep::Quarantined),
         Action::Quarantine { ordinals } => several(EventKind::MemberReplaced, ordinals).level(Level::Warning),
+        Action::RetireMember { ordinal } => warning(EventKind::MemberReplaced).member(*ordinal),
         Action::DropQuarantined { name } => event(EventKind::QuarantineFreed).detail(name),
         Action::Compact => event(EventKind::Compacted),
         Action::Defragment { ordinal } => about(EventKind::Defragmented, *ordinal),
@@ -84,6 +85,8 @@ pub fn of_action(
         Action::EndRecovery { forced } => recovery(if *forced { RecoveryStep::Done } else { RecoveryStep::NotNeeded }),
         Action::Place
         | Action::DropMember { .. }
+        | Action::AbandonMember { .. }
+        | Action::ApplyObjects
         | Action::TakeUpgradeSnapshot
         | Action::ReservePublicAddress
         | Action::FreePublicAddress

@@ -17,7 +17,10 @@ pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
     let action = match (observed.endpoint.routed, running.is_empty(), left.is_empty()) {
         (true, _, _) => Action::RemoveEndpoint,
         (_, false, _) => Action::StopMembers { ordinals: running },
-        (_, _, false) => Action::RemoveMembers { ordinals: left },
+        (_, _, false) => match ordinals(&|m| m.process == Process::Unknown).first() {
+            Some(ordinal) => Action::AbandonMember { ordinal: *ordinal },
+            None => Action::RemoveMembers { ordinals: left },
+        },
         _ => Action::Forget,
     };
     Some(action.because(Fact::IsDeleted))

@@ -5,7 +5,12 @@ use std::net::SocketAddr;
 use super::{
     Action, Fact, Inputs, ObservedMember, Plan, auth, internet, maintenance, membership, rolling, serves, space,
 };
-use crate::{Status, observed::Observed, status::MemberRecord};
+use crate::{
+    Status,
+    observed::{Observed, Process},
+    quorum::quorum,
+    status::MemberRecord,
+};
 
 /// Sends clients to members that serve where they have none yet: what else is to be done waits for them, not they for it.
 /// A cluster that lost its quorum and goes on with one member takes seconds until others are added.
@@ -61,7 +66,9 @@ fn undisturbed(inputs: &Inputs<'_>, backends: Vec<SocketAddr>) -> Vec<SocketAddr
         .or_else(departing)
         .or_else(|| space::next(inputs).map(|(record, _)| vec![record]))
         .or_else(|| maintenance::next(inputs).map(|(record, _)| vec![record]))
-        .unwrap_or_default();
+        .unwrap_or_else(|| {
+            inputs.observed.draining.iter().filter_map(|ordinal| inputs.status.member(*ordinal)).collect()
+        });
     let is_stopped = |client: &SocketAddr| stopped.iter().any(|record| record.client == *client);
     let others: Vec<SocketAddr> = backends.iter().filter(|client| !is_stopped(client)).copied().collect();
     if others.is_empty() { backends } else { others }
@@ -76,7 +83,10 @@ fn wanted_backends(status: &Status, observed: &Observed, cluster_id: u64) -> Vec
     if !healthy.is_empty() {
         return healthy;
     }
-    let unresponsive = clients_of(status, observed, |m| m.serving().is_none());
+    // Where a quorum is seen to run, it elects a leader soon, and it is the others that are cut off.
+    let running = clients_of(status, observed, |m| m.process == Process::Running).len();
+    let is_cut_off = |m: &ObservedMember| m.process == Process::Unknown && running >= quorum(status.members.len());
+    let unresponsive = clients_of(status, observed, |m| m.serving().is_none() && !is_cut_off(m));
     let kept: Vec<SocketAddr> =
         unresponsive.iter().filter(|client| observed.endpoint.backends.contains(client)).copied().collect();
     if kept.is_empty() { unresponsive } else { kept }

@@ -52,6 +52,11 @@ fn outside(inputs: &Inputs<'_>, record: &MemberRecord, member: Option<&ObservedM
     if member.is_some_and(|member| member.process == Process::Running) {
         return Some(Action::StopMembers { ordinals }.because(because));
     }
+    // Retired first: a change of the size must not make it wanted again once its volume is given up.
+    if !kept && member.is_some_and(|member| member.process == Process::Unknown) {
+        let action = if record.retired { Action::AbandonMember { ordinal } } else { Action::RetireMember { ordinal } };
+        return Some(action.because(because));
+    }
     // What cannot be seen is not removed, and nothing is begun anew in its place. But where a member is one too many and
     // the cluster has removed its ID, what it holds is not needed, whatever that is.
     let needless = !kept && inputs.identity(record).is_some();
@@ -196,6 +201,9 @@ fn is_failing(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMembe
     if member.process == Process::Running {
         let unresponsive = record.unresponsive_since.filter(|_| member.serving().is_none());
         return unresponsive.is_some_and(|since| inputs.now.duration_since(since) >= SPARE_TIMEOUT);
+    }
+    if member.process == Process::Unknown {
+        return member.serving().is_none();
     }
     member.data.doubt().is_some() || inputs.last_end(record, member).is_some_and(|end| end.times >= 2)
 }

@@ -2,7 +2,7 @@
 
 use super::{
     Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, endpoint, internet, maintenance, membership,
-    peer_urls, recovery, requested, restart, restore, rollback, rolling, space, unresponsive,
+    nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space, unresponsive,
 };
 
 /// A rule: what it says is done, unless a rule before it has anything to say.
@@ -71,6 +71,12 @@ pub const RULES: &[Rule] = &[
         "Does nothing while a person works on the instance.",
         "人工操作期间不对实例做任何处理。",
         requested::pause,
+    ),
+    rule(
+        "apply-objects",
+        "Creates, changes and deletes objects of Kubernetes, so that each member has its pod, claim and Service.",
+        "创建、修改和删除 Kubernetes 对象，使每个成员都有自己的 Pod、存储卷声明和 Service。",
+        nodes::apply_objects,
     ),
     // What is replaced is not repaired.
     rule(
@@ -189,6 +195,12 @@ pub const RULES: &[Rule] = &[
         endpoint::serve,
     ),
     rule(
+        "replace-unreachable",
+        "Replaces a member whose node has been unreachable for long, where the others have a quorum.",
+        "成员所在节点长时间不可达且其余成员满足法定人数时，替换该成员。",
+        nodes::replace_unreachable,
+    ),
+    rule(
         "deliver-certificates",
         "Gives members that run the certificates that were issued for them.",
         "将新签发的证书分发给运行中的成员。",
@@ -279,6 +291,13 @@ pub const RULES: &[Rule] = &[
         "按用户的请求转移 Leader、整理碎片或压缩历史版本。",
         requested::operate,
     ),
+    // After all that moves leadership for reasons of its own: the two would undo each other.
+    rule(
+        "vacate-node",
+        "Transfers leadership away from a node that is being drained.",
+        "将 Leader 从正在排空的节点上转移出去。",
+        nodes::vacate,
+    ),
     rule(
         "empty-quarantine",
         "Removes quarantined data once its time is over, or where the disk has little room left.",
@@ -298,6 +317,12 @@ pub const RULES: &[Rule] = &[
         corrupt::unresolved,
     ),
     rule("await-space", "Waits before it tries to free space again.", "等待再次尝试释放空间。", space::unresolved),
+    rule(
+        "await-objects",
+        "Waits before it tries again what Kubernetes refused.",
+        "等待重试被 Kubernetes 拒绝的变更。",
+        nodes::await_objects,
+    ),
 ];
 
 #[cfg(test)]

@@ -43,6 +43,8 @@ fn well() -> (Instance, Status, Observed) {
     status.cluster_id = Some(CLUSTER);
     status.observed_generation = 1;
     let observed = Observed {
+        drift: None,
+        draining: Vec::new(),
         unobserved: None,
         revision: None,
         credentials: true,

@@ -105,6 +105,13 @@ facts! {
         "member {ordinal} keeps {bytes} bytes of {limit}" / "成员 {ordinal} 占用 {bytes} 字节，上限为 {limit}",
     ResourcesUnlimited { ordinal: u32, error: String } "member {ordinal}: {error}" / "成员 {ordinal}：{error}",
 
+    // Orchestrators and their nodes.
+    ObjectsDiffer { objects: String }
+        "objects of Kubernetes are not as the instance needs them: {objects}" / "Kubernetes 对象与实例所需不符：{objects}",
+    MemberUnobserved { ordinal: u32, doubt: Doubt } "member {ordinal}: {doubt}" / "成员 {ordinal}：{doubt}",
+    NodeIsDrained { ordinal: u32 }
+        "the node of member {ordinal} is cordoned, or its pod is being evicted" / "成员 {ordinal} 所在节点已被封锁，或其 Pod 正被驱逐",
+
     // Creation.
     AddressUnknown { ordinal: u32 }
         "member {ordinal} has data, and the store was restored from a copy that does not know its address: restore a snapshot of the instance, or delete it"

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use super::{KeyPair, Sources};
 use crate::Error;
 
-pub(super) const AUTH_PREFIX: &str = "auth/";
+pub(super) const AUTH_PREFIX: &str = cetcd_store::records::ACCOUNTS;
 pub(super) const ACCOUNT_PREFIX: &str = "auth/accounts/";
 pub(super) const USER_PREFIX: &str = "auth/users/";
 pub(super) const PROFILE_PREFIX: &str = "auth/profiles/";

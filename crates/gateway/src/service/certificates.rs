@@ -66,7 +66,11 @@ impl Handler<IssueEtcdCertificate> for Service {
             let txn = Txn::new()
                 .when(Compare::mod_revision(records::certificates_key(id), revision))
                 .then(issued::put(&self.sealer, id, &issued));
-            let txn = ended.iter().fold(txn, |txn, known| txn.then(issued::forget(id, &known.serial)));
+            // A transaction holds only so many: the next one forgets more.
+            let txn = ended
+                .iter()
+                .take(cetcd_store::MAX_TXN_ITEMS / 2)
+                .fold(txn, |txn, known| txn.then(issued::forget(id, &known.serial)));
             let credential = EtcdCredential {
                 ca_cert: Some(all.trusted()),
                 cert: Some(leaf.cert_pem),

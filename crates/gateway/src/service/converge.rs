@@ -77,6 +77,8 @@ impl Service {
         if wanted == current.value {
             return Ok(true);
         }
+        super::owned::require_owner(context, &current.value.spec, &wanted.spec)?;
+        self.require_runtime(Some(&current.value.spec), &wanted.spec)?;
         let mut txn = Txn::new().when(Compare::mod_revision(records::instance_key(&wanted.id), current.revision));
         let mut is_awaited = false;
         let mut before = current.value.spec.clone();

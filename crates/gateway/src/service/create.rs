@@ -7,7 +7,7 @@ use cetcd_api::{
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
     instance::{DEFAULT_DISK_SIZE_GB, Spec},
-    network::Networks,
+    network::{Networks, Vpc},
     task::TaskKind,
 };
 use cetcd_store::{Compare, Op, Store, Txn, records, retry};
@@ -17,7 +17,7 @@ use super::{
     Service,
     commit::{ATTEMPTS, store_error},
     monitoring::{self, Watch},
-    parameters,
+    owned, parameters,
 };
 use crate::{Context, Handler};
 
@@ -122,14 +122,16 @@ impl Service {
         }
 
         let (monitor, extra) = self.choose(context, &wanted.watch).await?;
+        let kubernetes = self.networks.vpc(&context.region, &wanted.spec.vpc_id).and_then(Vpc::on_kubernetes);
         let instance = Instance {
             id: InstanceId::draw(self.entropy.as_ref()),
             account: context.account.as_ref().to_owned(),
             region: context.region.as_ref().to_owned(),
             created_at: context.now,
             generation: 1,
-            spec: Spec { monitor, ..wanted.spec.clone() },
+            spec: Spec { monitor, kubernetes, owner: owned::owner(context), ..wanted.spec.clone() },
         };
+        self.require_runtime(None, &instance.spec)?;
         let task = Task::accepted(self.entropy.uuid(), kind, &instance, context.now);
         let id = instance.id.clone();
         let mut txn = Txn::new()

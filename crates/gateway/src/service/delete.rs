@@ -35,8 +35,9 @@ impl Handler<DeleteEtcdInstance> for Service {
             if current.value.spec.deletion_protection {
                 return Err(protected(&current.value));
             }
-            let mut instance = current.value;
+            let mut instance = current.value.clone();
             instance.spec.deleting = true;
+            super::owned::require_owner(context, &current.value.spec, &instance.spec)?;
             instance.generation += 1;
             let txn = Txn::new()
                 .when(Compare::mod_revision(records::instance_key(&instance.id), current.revision))

@@ -1,10 +1,8 @@
 //! The end of instances that let no client in since their lease has ended: a last backup, and after a while the deletion.
 //! Both are requests like any other, made as the account's root user.
 
-use std::sync::Arc;
-
 use cetcd_api::{
-    Error, Language,
+    Error,
     actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, DeleteEtcdInstance, DeleteEtcdInstanceRequest},
 };
 use cetcd_core::{
@@ -13,10 +11,9 @@ use cetcd_core::{
     task::TaskKind,
 };
 use jiff::Timestamp;
-use uuid::Uuid;
 
 use super::Service;
-use crate::{Access, Context, Handler};
+use crate::{Context, Handler};
 
 impl Service {
     /// Does what is due for each such instance. What fails is tried again at the next call.
@@ -65,16 +62,5 @@ impl Service {
 
 /// For what the service asks for by itself.
 pub(super) fn as_root(instance: &Instance, now: Timestamp) -> Context {
-    let account: Arc<str> = instance.account.as_str().into();
-    Context {
-        request_id: Uuid::new_v4(),
-        user: Arc::clone(&account),
-        account,
-        secret_id: "".into(),
-        access: Access::ROOT,
-        region: instance.region.as_str().into(),
-        language: Language::En,
-        source_ip: std::net::Ipv4Addr::LOCALHOST.into(),
-        now,
-    }
+    Context::of_service(&instance.account, &instance.region, now)
 }

@@ -37,13 +37,18 @@ impl Handler<EnableEtcdInternet> for Service {
             if instance.spec.internet.as_ref() == Some(&wanted) {
                 return Ok(());
             }
-            if self.limits.public_ports == 0 {
+            // On Kubernetes a load balancer gives the address.
+            let takes_port = instance.spec.kubernetes.is_none();
+            if takes_port && self.limits.public_ports == 0 {
                 return Err(not_configured());
             }
             if !is_guarded(instance.spec.security, instance.spec.auth) {
                 return Err(unguarded(&instance.id));
             }
-            if instance.spec.internet.is_none() && self.open_instances(&instance.id) >= self.limits.public_ports {
+            if takes_port
+                && instance.spec.internet.is_none()
+                && self.open_instances(&instance.id) >= self.limits.public_ports
+            {
                 return Err(no_port_left(self.limits.public_ports));
             }
             instance.spec.internet = Some(wanted.clone());
@@ -105,11 +110,9 @@ impl Handler<DescribeEtcdInternet> for Service {
 impl Service {
     /// How many others hold a public address, or are about to.
     fn open_instances(&self, id: &InstanceId) -> usize {
-        let all = self.view.instance_ids().into_iter();
-        let others = all.filter(|other| other != id);
-        let wants = |other: &InstanceId| self.view.instance(other).is_some_and(|it| it.value.spec.internet.is_some());
+        let others = self.view.instances_where(|other| other.id != *id && other.spec.kubernetes.is_none());
         let holds = |other: &InstanceId| self.view.status(other).is_some_and(|status| status.public.is_some());
-        others.filter(|other| wants(other) || holds(other)).count()
+        others.iter().filter(|other| other.spec.internet.is_some() || holds(&other.id)).count()
     }
 }
 

@@ -39,6 +39,7 @@ mod members;
 mod metrics;
 mod monitoring;
 mod operations;
+mod owned;
 mod parameters;
 mod patching;
 mod policies;
@@ -52,6 +53,7 @@ mod restore;
 mod revoke;
 mod rotate;
 mod rpc_methods;
+mod runtimes;
 mod settings;
 mod snapshots;
 mod surroundings;
@@ -63,7 +65,7 @@ mod usage;
 
 use std::sync::Arc;
 
-use cetcd_core::{Entropy, network::Networks};
+use cetcd_core::{Entropy, EtcdVersion, network::Networks};
 use cetcd_etcd::Installer;
 use cetcd_monitor::{LiveMembers, Monitor};
 use cetcd_store::{seal::Sealer, view::View};
@@ -112,6 +114,8 @@ pub struct Service {
     pub regions: Vec<String>,
     /// The versions of etcd on offer.
     pub versions: Arc<dyn Installer>,
+    /// The versions on offer on Kubernetes.
+    pub images: Vec<EtcdVersion>,
     /// The way to the members.
     pub members: Arc<dyn LiveMembers>,
     /// The way to clusters, for closer looks.

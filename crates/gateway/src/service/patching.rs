@@ -30,10 +30,12 @@ impl Service {
         if all.is_empty() {
             return;
         }
-        let mut candidates = self.versions.installed();
+        let (mut binaries, mut images) = (self.versions.installed(), self.images.clone());
         // A version that one instance did not take is tried on no other.
         for failed in all.iter().filter_map(|(instance, status)| status.abandoned(&instance.spec)) {
-            candidates.retain(|version| *version != failed.version);
+            for candidates in [&mut binaries, &mut images] {
+                candidates.retain(|version| *version != failed.version);
+            }
         }
         let upgrades = |instance: &Instance| {
             self.view.tasks_about(&instance.id).into_iter().filter(|task| task.kind == TaskKind::UpgradeInstance)
@@ -58,7 +60,8 @@ impl Service {
             }
             let snapshots = self.view.snapshots_of(&instance.id);
             let snapshots: Vec<_> = snapshots.iter().map(AsRef::as_ref).collect();
-            let Some(patch) = patching::next(instance, status, &snapshots, &candidates, policies, now) else {
+            let candidates = if instance.spec.kubernetes.is_some() { &images } else { &binaries };
+            let Some(patch) = patching::next(instance, status, &snapshots, candidates, policies, now) else {
                 continue;
             };
             match self.begin_patch(instance, &patch, now).await {

@@ -72,20 +72,15 @@ impl Handler<DescribeEtcdAvailableVersions> for Service {
             name: Some("etcd".to_owned()),
             version: Some(version.to_string()),
             remark: Some(
-                if self.versions.binaries(&version).is_some() { "installed" } else { "downloadable" }.to_owned(),
+                if self.images.contains(&version) || self.versions.binaries(&version).is_some() {
+                    "installed"
+                } else {
+                    "downloadable"
+                }
+                .to_owned(),
             ),
         };
         Ok(DescribeEtcdAvailableVersionsResponse { versions: Some(self.offered().into_iter().map(shown).collect()) })
-    }
-}
-
-impl Service {
-    /// The versions on offer, newest first.
-    pub(super) fn offered(&self) -> Vec<EtcdVersion> {
-        let mut versions = self.versions.available();
-        versions.sort_by(|a, b| b.cmp(a));
-        versions.dedup();
-        versions
     }
 }
 

@@ -60,7 +60,7 @@ pub struct Tools<'a> {
     /// Makes the session.
     pub session_wrapper: Option<&'a CommandLine>,
     /// Enforces limits.
-    pub cgroups: &'a Arc<Cgroups>,
+    pub cgroups: Option<&'a Arc<Cgroups>>,
     /// Limits where the specification has none.
     pub default_resources: Option<Resources>,
 }
@@ -159,8 +159,8 @@ impl Member {
         let resources = spec.run.resources.or(tools.default_resources);
         let cpu = resources.map(|resources| resources.cpu);
         let pid = self.process.start(&command, tools.session_wrapper, cpu).await?;
-        if let (Some(pid), Some(resources)) = (pid, resources) {
-            self.limit(pid, resources, tools.cgroups).await;
+        if let (Some(pid), Some(resources), Some(cgroups)) = (pid, resources, tools.cgroups) {
+            self.limit(pid, resources, cgroups).await;
         }
         Ok(())
     }

@@ -128,7 +128,7 @@ impl Members for ProcessMembers {
         let tools = Tools {
             launcher: self.launcher.as_ref(),
             session_wrapper: self.options.session_wrapper.as_ref(),
-            cgroups: &self.cgroups,
+            cgroups: self.options.enforces_limits.then_some(&self.cgroups),
             default_resources: self.options.default_resources,
         };
         loop {

@@ -89,6 +89,8 @@ pub struct Options {
     pub log_bytes: u64,
     /// Where control groups are mounted.
     pub cgroup_root: PathBuf,
+    /// Whether limits are enforced here; in a pod Kubernetes does that.
+    pub enforces_limits: bool,
 }
 
 impl Options {
@@ -106,6 +108,7 @@ impl Options {
             clock: Arc::new(SystemClock),
             log_bytes: 16 * 1024 * 1024,
             cgroup_root: PathBuf::from("/sys/fs/cgroup"),
+            enforces_limits: true,
         }
     }
 }

@@ -9,7 +9,7 @@ use cetcd_core::{
     member::{LogPage, LogRange, MemberCertificates, MemberSpec, Start},
     membership::founder_id,
     observed::{MemberData, Peer, Process},
-    presence::Presence,
+    presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
     quorum::quorum,
 };
@@ -287,7 +287,7 @@ impl Software for SimMembers {
 
 impl State {
     /// Whether the cluster lists the member: by the ID of its data, or by its address where it has none.
-    fn is_listed(&self, instance: &InstanceId, ordinal: u32) -> bool {
+    pub fn is_listed(&self, instance: &InstanceId, ordinal: u32) -> bool {
         let member = self.host.members.get(&(instance.clone(), ordinal));
         let cluster = self.host.clusters.get(instance);
         if let Some((data, cluster)) = member.and_then(|member| member.data).zip(cluster)
@@ -462,6 +462,12 @@ impl State {
             unlimited: None,
             last_words: (member.rotten && matches!(member.process, Run::Exited { quick_exits: 2.., .. }))
                 .then(|| "found data inconsistency with peers".to_owned()),
+        });
+        let members = members.map(|view| match self.unreachable.get(&(instance.clone(), view.ordinal)) {
+            Some(since) => {
+                MemberView::unknown(view.ordinal, Doubt::Unobserved { since: *since, error: "no heartbeat".to_owned() })
+            }
+            None => view,
         });
         let names = self.host.quarantined.get(instance).map(|kept| kept.keys().cloned().collect());
         let quarantine =

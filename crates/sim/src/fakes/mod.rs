@@ -18,6 +18,6 @@ pub(crate) use store::SimStore;
 pub(crate) use time::{SimClock, SimEntropy, time_of};
 
 /// What a runtime answers where the simulated machine refuses.
-fn refused(doing: String) -> cetcd_runtime::Error {
+pub(crate) fn refused(doing: String) -> cetcd_runtime::Error {
     cetcd_runtime::Error::Io { doing, source: std::io::ErrorKind::StorageFull.into() }
 }

@@ -53,6 +53,9 @@ impl SimStore {
         }
         let outcome = Self::now(self.memory().txn(txn))?;
         if outcome.succeeded {
+            if state.gate.is_deposed {
+                state.host.violations.push(format!("a leader whose epoch has passed writes {keys:?}"));
+            }
             let mut changes = Vec::with_capacity(keys.len());
             for key in keys {
                 let entry = Self::now(self.memory().get(&key))?;

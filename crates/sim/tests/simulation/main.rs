@@ -6,6 +6,7 @@ mod clocks;
 mod executor_kit;
 mod one_broken_member;
 mod releases;
+mod replicas;
 mod restore_tests;
 mod restores;
 mod scenarios;

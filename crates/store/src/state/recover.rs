@@ -124,6 +124,7 @@ pub async fn put_in_place(
         fs::remove_file(mark::path_of(&draft)).ok();
         let store = SqliteStore::open(&draft)?;
         doubt_creations(&store).await?;
+        crate::migrate::reincarnate(&store, jiff::Timestamp::now()).await?;
         // With the last connection the log ends too: all is in the one file that is renamed.
         store.close().await?;
         fs::remove_file(mark::path_of(&draft)).ok();
@@ -148,6 +149,18 @@ pub async fn put_in_place(
         super::begin_anew(dir).await?;
     }
     Ok(moved)
+}
+
+/// Writes the records of any store to `file`, as a copy of an embedded one: there is one way to bring either back. `work` is an
+/// empty folder.
+pub async fn copy_of(store: &dyn Store, work: &Path, file: &Path, now: jiff::Timestamp) -> Result<()> {
+    let draft = work.join(STORE_FILE);
+    let copy = SqliteStore::open(&draft)?;
+    crate::migrate::copy(store, &copy).await?;
+    copy.close().await?;
+    let copy = Peek::open(&draft)?.map_err(|state| Error::Damaged { path: draft, reason: format!("it {state}") })?;
+    // Its revisions begin anew: the newest of such copies is known by its time.
+    copy.copy_as(file, now.as_second().unsigned_abs()).map(drop)
 }
 
 /// Records in a store that is put back as an older copy what it cannot know: whether a cluster has formed since whose

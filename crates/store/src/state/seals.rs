@@ -38,13 +38,18 @@ fn is_canary(sealer: &Sealer, entry: &Entry) -> bool {
     sealer.open(CANARY, &entry.value).is_ok_and(|text| text.as_slice() == TEXT)
 }
 
+/// Whether a service has ever used `store`.
+pub async fn is_sealed(store: &dyn Store) -> Result<bool> {
+    Ok(store.get(CANARY).await?.is_some())
+}
+
 /// Whether the canary of `store` opens with `sealer`.
-pub(super) async fn has_canary_of(store: &dyn Store, sealer: &Sealer) -> Result<bool> {
+pub async fn has_canary_of(store: &dyn Store, sealer: &Sealer) -> Result<bool> {
     Ok(store.get(CANARY).await?.is_some_and(|canary| is_canary(sealer, &canary)))
 }
 
 /// Gives the store its canary, unless it has one. `sealer` has its key.
-pub(super) async fn seal(store: &dyn Store, sealer: &Sealer) -> Result<()> {
+pub async fn seal(store: &dyn Store, sealer: &Sealer) -> Result<()> {
     if store.get(CANARY).await?.is_some() {
         return Ok(());
     }

@@ -7,7 +7,7 @@ use crate::{Error, FIRST_REVISION, LeaseId, Txn};
 
 pub async fn a_lease_takes_its_keys_along_when_it_expires(fixture: &dyn Fixture) {
     let store = fixture.store();
-    let lease = store.grant(Duration::from_secs(10)).await.unwrap();
+    let lease = store.grant(Duration::from_secs(4)).await.unwrap();
     let other = store.grant(Duration::from_secs(60)).await.unwrap();
     assert_ne!(lease, other);
     let transaction = Txn::new()
@@ -18,9 +18,10 @@ pub async fn a_lease_takes_its_keys_along_when_it_expires(fixture: &dyn Fixture)
     store.txn(transaction).await.unwrap();
     assert_eq!(store.get("a").await.unwrap().unwrap().lease, Some(lease));
     let mut watch = store.watch("", 0).await.unwrap();
-    fixture.advance(Duration::from_secs(9)).await;
+    fixture.advance(Duration::from_secs(2)).await;
     assert_eq!(keys(&store, "").await, ["a", "b", "kept", "other"]);
-    fixture.advance(Duration::from_secs(1)).await;
+    fixture.advance(Duration::from_secs(2)).await;
+    fixture.expire().await;
     assert_eq!(keys(&store, "").await, ["kept", "other"]);
     assert_eq!(seen(&mut watch).await, (3, "a".to_owned(), false));
     assert_eq!(seen(&mut watch).await, (3, "b".to_owned(), false));
@@ -29,14 +30,15 @@ pub async fn a_lease_takes_its_keys_along_when_it_expires(fixture: &dyn Fixture)
 
 pub async fn a_kept_lease_lives_on(fixture: &dyn Fixture) {
     let store = fixture.store();
-    let lease = store.grant(Duration::from_secs(10)).await.unwrap();
+    let lease = store.grant(Duration::from_secs(4)).await.unwrap();
     let revision = store.txn(Txn::new().put_with_lease("a", "1", lease)).await.unwrap().revision;
-    for _ in 0..5 {
-        fixture.advance(Duration::from_secs(9)).await;
+    for _ in 0..3 {
+        fixture.advance(Duration::from_secs(2)).await;
         store.keep_alive(lease).await.unwrap();
     }
     assert_eq!(store.range("").await.unwrap().revision, revision, "keeping it is no change");
-    fixture.advance(Duration::from_secs(10)).await;
+    fixture.advance(Duration::from_secs(4)).await;
+    fixture.expire().await;
     assert_eq!(store.get("a").await.unwrap(), None);
 }
 
@@ -70,7 +72,7 @@ pub async fn an_unknown_lease_is_refused_and_nothing_changes(fixture: &dyn Fixtu
 
 pub async fn an_impossible_time_to_live_is_refused(fixture: &dyn Fixture) {
     let store = fixture.store();
-    for ttl in [Duration::ZERO, Duration::from_nanos(1), Duration::MAX] {
+    for ttl in [Duration::ZERO, Duration::from_millis(1500), Duration::MAX] {
         assert!(matches!(store.grant(ttl).await, Err(Error::InvalidTtl)), "{ttl:?}");
     }
 }

@@ -29,10 +29,14 @@ pub trait Fixture: Send + Sync {
     fn store(&self) -> Arc<dyn Store>;
     /// Moves the leases' clock and ends those whose time is over.
     async fn advance(&self, by: Duration);
+    /// Drops what is older than [`HISTORY`] revisions, where the store does not do that at every change.
+    async fn compact(&self) {}
+    /// Waits for as long as the store may take to notice that a lease has ended.
+    async fn expire(&self) {}
 }
 
 /// Makes one tokio test of every function of the suite; the argument is an async function that
-/// gives a [`Fixture`].
+/// gives a [`Fixture`], or `None` where the machine lacks what that needs.
 #[macro_export]
 macro_rules! behaviour_suite {
     ($fixture:expr) => {
@@ -42,9 +46,11 @@ macro_rules! behaviour_suite {
             a_selection_has_only_its_prefixes_and_of_keys_no_values,
             a_deleted_key_starts_anew,
             a_transaction_is_all_or_nothing,
-            a_failed_comparison_takes_the_other_branch,
+            a_failed_comparison_changes_nothing,
             every_comparison_sees_absence_as_zero,
-            operations_see_earlier_ones_and_events_are_the_net_effect,
+            a_key_that_is_put_is_in_no_other_operation,
+            the_events_of_a_transaction_are_one_a_key_in_key_order,
+            thousands_of_keys_are_written_in_batches_and_read_at_one_revision,
             nothing_changed_makes_no_revision,
             a_range_is_sorted_and_bounded_by_its_prefix,
             delete_prefix_takes_exactly_the_prefix,
@@ -69,7 +75,7 @@ macro_rules! behaviour_suite {
         $(
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $name() {
-                let fixture = ($fixture)().await;
+                let Some(fixture) = ($fixture)().await else { return eprintln!("skipped: this machine lacks the backend") };
                 $crate::suite::$name(&fixture).await;
             }
         )+

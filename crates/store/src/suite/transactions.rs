@@ -77,14 +77,13 @@ pub async fn a_transaction_is_all_or_nothing(fixture: &dyn Fixture) {
     assert_eq!(store.range("").await.unwrap(), range);
 }
 
-pub async fn a_failed_comparison_takes_the_other_branch(fixture: &dyn Fixture) {
+pub async fn a_failed_comparison_changes_nothing(fixture: &dyn Fixture) {
     let store = fixture.store();
-    let create = || Txn::new().when(Compare::absent("a")).put("a", "1").otherwise(Op::put("taken", "yes"));
+    let create = || Txn::new().when(Compare::absent("a")).put("a", "1");
     assert!(store.txn(create()).await.unwrap().succeeded);
     let outcome = store.txn(create()).await.unwrap();
     assert!(!outcome.succeeded);
-    assert_eq!(outcome.revision, 3);
-    assert_eq!(value(&store, "taken").await.as_deref(), Some("yes"));
+    assert_eq!(outcome.revision, 2);
     // One of two conditions is not enough.
     let both = Txn::new().when(Compare::present("a")).when(Compare::absent("a")).delete("a");
     assert!(!store.txn(both).await.unwrap().succeeded);
@@ -113,30 +112,31 @@ pub async fn every_comparison_sees_absence_as_zero(fixture: &dyn Fixture) {
     assert!(!holds(Compare::value("a", "x")).await);
 }
 
-pub async fn operations_see_earlier_ones_and_events_are_the_net_effect(fixture: &dyn Fixture) {
+pub async fn a_key_that_is_put_is_in_no_other_operation(fixture: &dyn Fixture) {
+    for other in [Op::put("p/a", "2"), Op::delete("p/a"), Op::delete_prefix("p/")] {
+        let refused = fixture.store().txn(Txn::new().put("p/a", "1").then(other)).await;
+        assert!(matches!(refused, Err(Error::InvalidKey { .. })), "{refused:?}");
+    }
+}
+
+pub async fn the_events_of_a_transaction_are_one_a_key_in_key_order(fixture: &dyn Fixture) {
     let store = fixture.store();
-    store.txn(Txn::new().put("p/old", "1").put("p/kept", "1").put("x", "1")).await.unwrap();
+    put(&store, "p/old", "1").await;
     let mut watch = store.watch("", 3).await.unwrap();
-    let replace = Txn::new()
-        .put("p/brief", "1")
-        .delete_prefix("p/")
-        .put("p/new", "1")
-        .put("p/kept", "2")
-        .put("x", "2")
-        .put("x", "3");
-    let revision = store.txn(replace).await.unwrap().revision;
-    assert_eq!(revision, 3);
-    assert_eq!(keys(&store, "").await, ["p/kept", "p/new", "x"]);
-    let kept = store.get("p/kept").await.unwrap().unwrap();
-    assert_eq!((kept.create_revision, kept.version), (3, 1));
-    let x = store.get("x").await.unwrap().unwrap();
-    assert_eq!((x.value.as_ref(), x.create_revision, x.version), (&b"3"[..], 2, 2));
-    assert_eq!(seen(&mut watch).await, (3, "p/kept".to_owned(), true));
-    assert_eq!(seen(&mut watch).await, (3, "p/new".to_owned(), true));
-    assert_eq!(seen(&mut watch).await, (3, "p/old".to_owned(), false));
-    assert_eq!(seen(&mut watch).await, (3, "x".to_owned(), true));
+    store.txn(Txn::new().put("x", "1").delete("p/old").delete_prefix("p/").put("a", "1")).await.unwrap();
     put(&store, "end", "1").await;
-    assert_eq!(seen(&mut watch).await, (4, "end".to_owned(), true));
+    for (revision, key, is_put) in [(3, "a", true), (3, "p/old", false), (3, "x", true), (4, "end", true)] {
+        assert_eq!(seen(&mut watch).await, (revision, key.to_owned(), is_put));
+    }
+}
+
+pub async fn thousands_of_keys_are_written_in_batches_and_read_at_one_revision(fixture: &dyn Fixture) {
+    let store = fixture.store();
+    let all: Vec<String> = (0..4500).map(|number| format!("k/{number:04}")).collect();
+    for txn in Txn::batches(all.iter().map(|key| Op::put(key, "1"))) {
+        store.txn(txn).await.unwrap();
+    }
+    assert_eq!((keys(&store, "k/").await, store.revision().await.unwrap()), (all, 46));
 }
 
 pub async fn nothing_changed_makes_no_revision(fixture: &dyn Fixture) {
@@ -145,7 +145,6 @@ pub async fn nothing_changed_makes_no_revision(fixture: &dyn Fixture) {
     for idle in [
         Txn::new(),
         Txn::new().delete("none").delete_prefix("none/"),
-        Txn::new().put("b", "1").delete("b"),
         Txn::new().when(Compare::absent("a")).put("a", "2"),
     ] {
         assert_eq!(store.txn(idle).await.unwrap().revision, revision);
@@ -207,7 +206,7 @@ pub async fn invalid_keys_and_values_are_refused(fixture: &dyn Fixture) {
     }
     let refused = store.txn(Txn::new().put("a", vec![0; MAX_VALUE_BYTES + 1])).await;
     assert!(matches!(refused, Err(Error::TooLarge { .. })), "{refused:?}");
-    let many = (0..2000).fold(Txn::new(), |txn, n| txn.put(format!("{n}"), "1"));
+    let many = (0..=crate::MAX_TXN_ITEMS).fold(Txn::new(), |txn, n| txn.put(format!("{n}"), "1"));
     assert!(matches!(store.txn(many).await, Err(Error::TooLarge { .. })));
     assert_eq!(store.range("").await.unwrap().revision, 2);
 }

@@ -83,6 +83,7 @@ pub async fn a_compacted_revision_is_refused_with_the_oldest_one(fixture: &dyn F
     for n in 0..HISTORY * 2 {
         newest = put(&store, "a", &n.to_string()).await;
     }
+    fixture.compact().await;
     let Err(Error::Compacted { oldest }) = store.watch("", 2).await else {
         panic!("revision 2 is no longer kept");
     };
@@ -100,6 +101,7 @@ pub async fn a_slow_watcher_learns_that_it_fell_behind(fixture: &dyn Fixture) {
     for n in 0..HISTORY * 2 {
         put(&store, "a", &n.to_string()).await;
     }
+    fixture.compact().await;
     let Err(Error::Compacted { oldest }) = next(&mut watch).await else {
         panic!("its next revision is no longer kept");
     };

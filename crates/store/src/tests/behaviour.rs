@@ -1,9 +1,9 @@
 //! The one suite, over both backends.
 
 mod memory {
-    crate::behaviour_suite!(async || crate::tests::Memory::new());
+    crate::behaviour_suite!(async || Some(crate::tests::Memory::new()));
 }
 
 mod sqlite {
-    crate::behaviour_suite!(async || crate::tests::Sqlite::new());
+    crate::behaviour_suite!(async || Some(crate::tests::Sqlite::new()));
 }

@@ -2,6 +2,7 @@
 
 mod behaviour;
 mod crash;
+mod replicas;
 mod same_answers;
 mod seal;
 mod sqlite;

@@ -59,9 +59,8 @@ fn op() -> impl Strategy<Value = Op> {
 }
 
 fn call() -> impl Strategy<Value = Call> {
-    let txn =
-        (prop::collection::vec(compare(), 0..2), prop::collection::vec(op(), 0..5), prop::collection::vec(op(), 0..3))
-            .prop_map(|(compare, then, otherwise)| Call::Txn(Txn { compare, then, otherwise }));
+    let txn = (prop::collection::vec(compare(), 0..2), prop::collection::vec(op(), 0..5))
+        .prop_map(|(compare, then)| Call::Txn(Txn { compare, then }));
     prop_oneof![
         8 => txn,
         1 => key().prop_map(Call::Get),

@@ -124,6 +124,7 @@ impl Bench {
         keys::ensure_root(store.as_ref(), &sealer, at(0)).await.unwrap();
         let accounts = Accounts::open(Arc::clone(&store) as Arc<dyn Store>, sealer.clone(), CancellationToken::new());
         let service = Service {
+            images: Vec::new(),
             accounts: accounts.await.unwrap(),
             store: RequestStore::new(Arc::clone(&store) as Arc<dyn Store>),
             view: Arc::clone(&view),
@@ -313,11 +314,12 @@ pub fn refusal<T: std::fmt::Debug>(answer: Result<T, Error>, code: Code) -> Stri
 
 fn networks() -> Networks {
     let mut networks = Networks::default();
-    let subnet = |id: &str| Subnet { id: id.to_owned(), zone: 1 };
+    let subnet = |id: &str| Subnet { id: id.to_owned(), zone: 1, ..Subnet::default() };
     networks.0.push(Vpc {
         id: "vpc-shanghai".to_owned(),
         region: Some("ap-shanghai".to_owned()),
         subnets: vec![subnet("subnet-shanghai")],
+        ..Vpc::default()
     });
     networks
 }

@@ -1,0 +1,174 @@
+//! Each method of the contract with a runtime, as a call.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    path::Path,
+    sync::PoisonError,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    backup::{RestoreFindings, RestoreTest},
+    disk::Disk,
+    internet::PublicAddress,
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    observed::MemberData,
+};
+use cetcd_runtime::{
+    EndpointSpec, EndpointView, Endpoints, Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software,
+    Stop, Traffic,
+};
+use tokio::sync::broadcast;
+
+use super::Remote;
+use crate::protocol::{Call, RESTORE_TEST, TEST};
+
+#[async_trait]
+impl Members for Remote {
+    async fn place(
+        &self,
+        instance: &InstanceId,
+        ordinal: u32,
+        subnet_id: &str,
+        taken: &BTreeSet<SocketAddr>,
+    ) -> Result<Placement, Error> {
+        let (subnet, taken) = (subnet_id.to_owned(), taken.clone());
+        self.call(Call::Place { instance: instance.clone(), ordinal, subnet, taken }).await
+    }
+
+    async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error> {
+        self.call(Call::Ensure(Box::new(spec.clone()))).await
+    }
+
+    async fn put_certificates(
+        &self,
+        instance: &InstanceId,
+        ordinal: u32,
+        certificates: &MemberCertificates,
+    ) -> Result<(), Error> {
+        let certificates = Box::new(certificates.clone());
+        self.call(Call::PutCertificates { instance: instance.clone(), ordinal, certificates }).await
+    }
+
+    async fn stop(&self, instance: &InstanceId, ordinal: u32, stop: Stop) -> Result<(), Error> {
+        self.call(Call::Stop { instance: instance.clone(), ordinal, stop }).await
+    }
+
+    async fn remove(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        self.call(Call::Remove { instance: instance.clone(), ordinal }).await
+    }
+
+    async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {
+        self.call(Call::Examine { instance: instance.clone(), ordinal }).await
+    }
+
+    async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
+        self.call(Call::Log { instance: instance.clone(), ordinal, range }).await
+    }
+
+    async fn quarantine(&self, instance: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {
+        self.call(Call::Quarantine { instance: instance.clone(), ordinal, label: label.to_owned() }).await
+    }
+
+    async fn drop_quarantined(&self, instance: &InstanceId, name: &str) -> Result<(), Error> {
+        self.call(Call::DropQuarantined { instance: instance.clone(), name: name.to_owned() }).await
+    }
+
+    async fn make_data(&self, instance: &InstanceId, from: &PlainSnapshot, members: &[NewData]) -> Result<(), Error> {
+        let made = self.send_data(instance, from, members).await;
+        from.use_up().await;
+        made
+    }
+
+    async fn swap_data(&self, instance: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error> {
+        self.call(Call::SwapData { instance: instance.clone(), ordinal, token: token.to_owned() }).await
+    }
+
+    async fn drop_replaced(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.call(Call::DropReplaced { instance: instance.clone() }).await
+    }
+
+    async fn observe(&self, instance: &InstanceId) -> Result<MembersView, Error> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.clone());
+        self.call(Call::Observe { instance: instance.clone() }).await
+    }
+
+    async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner).remove(instance);
+        self.call(Call::Forget { instance: instance.clone() }).await
+    }
+
+    async fn disks(&self) -> Result<Vec<Disk>, Error> {
+        self.call(Call::Disks).await
+    }
+
+    fn changes(&self) -> broadcast::Receiver<InstanceId> {
+        self.changes.subscribe()
+    }
+}
+
+#[async_trait]
+impl Software for Remote {
+    async fn has(&self, version: &EtcdVersion) -> Result<bool, Error> {
+        self.call(Call::HasVersion(version.clone())).await
+    }
+
+    async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error> {
+        self.call(Call::EnsureVersion(version.clone())).await
+    }
+
+    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
+        self.send_snapshot(TEST, RESTORE_TEST, test, file).await
+    }
+
+    async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
+        self.call(Call::RaisesRevisions(version.clone())).await
+    }
+}
+
+#[async_trait]
+impl Endpoints for Remote {
+    async fn place(&self, subnet_id: &str, taken: &BTreeSet<SocketAddr>) -> Result<Placement, Error> {
+        self.call(Call::PlaceEndpoint { subnet: subnet_id.to_owned(), taken: taken.clone() }).await
+    }
+
+    async fn place_public(&self, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+        self.call(Call::PlacePublic { taken: taken.clone() }).await
+    }
+
+    async fn ensure(&self, spec: &EndpointSpec) -> Result<(), Error> {
+        self.call(Call::EnsureEndpoint(spec.clone())).await
+    }
+
+    async fn pause(&self, instance: &InstanceId, longest: Duration, leaving: Option<SocketAddr>) -> Result<(), Error> {
+        self.call(Call::Pause { instance: instance.clone(), longest, leaving }).await
+    }
+
+    async fn resume(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.call(Call::Resume { instance: instance.clone() }).await
+    }
+
+    async fn end_connections(&self, instance: &InstanceId, revocations: u64) -> Result<(), Error> {
+        self.call(Call::EndConnections { instance: instance.clone(), revocations }).await
+    }
+
+    async fn remove(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.call(Call::RemoveEndpoint { instance: instance.clone() }).await
+    }
+
+    async fn observe(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.clone());
+        self.call(Call::ObserveEndpoint { instance: instance.clone() }).await
+    }
+
+    fn traffic(&self) -> BTreeMap<InstanceId, Traffic> {
+        self.traffic.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    fn changes(&self) -> broadcast::Receiver<InstanceId> {
+        self.changes.subscribe()
+    }
+}

@@ -1,0 +1,120 @@
+//! An agent obeys the newest leader that it has heard from, and keeps a journal of what it did for which.
+//!
+//! ```text
+//! epoch.json     the highest epoch so far
+//! journal.log    a line for each change: time, epoch, what; journal.old has those before
+//! ```
+
+use std::{
+    fs::{self, OpenOptions},
+    io::{self, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::{Path, PathBuf},
+};
+
+use cetcd_core::epoch::Epoch;
+use cetcd_endpoint::files::write_atomically;
+use cetcd_runtime::Error;
+use jiff::Timestamp;
+use tokio::sync::{RwLock, RwLockReadGuard};
+use tracing::{info, warn};
+
+const EPOCH: &str = "epoch.json";
+/// A journal of more bytes is begun anew.
+const JOURNAL_BYTES: u64 = 1 << 20;
+
+pub(crate) struct Fence {
+    dir: PathBuf,
+    /// A change holds it for reading: a new epoch begins only once all changes of the former have ended.
+    newest: RwLock<Epoch>,
+}
+
+impl Fence {
+    pub fn open(dir: &Path) -> Result<Self, crate::Error> {
+        let newest = crate::read_json(&dir.join(EPOCH))?.unwrap_or_default();
+        Ok(Self { dir: dir.to_owned(), newest: RwLock::new(newest) })
+    }
+
+    /// A leader's first observation already shuts the former one out: what it then decides by stays true.
+    pub async fn hear(&self, epoch: Epoch) {
+        if *self.newest.read().await >= epoch {
+            return;
+        }
+        let mut newest = self.newest.write().await;
+        if *newest < epoch {
+            *newest = epoch;
+            let path = self.dir.join(EPOCH);
+            record(move || write_atomically(&path, &serde_json::to_vec(&epoch)?, true)).await;
+            self.note(epoch, "begin").await;
+        }
+    }
+
+    /// Lets a change through, for as long as the answer is held.
+    pub async fn admit(&self, epoch: Option<Epoch>, change: &str) -> Result<RwLockReadGuard<'_, Epoch>, Error> {
+        let newest = self.newest.read().await;
+        if epoch != Some(*newest) {
+            warn!(change, ?epoch, newest = %*newest, "refused: the caller does not lead");
+            return Err(Error::Fenced { newest: *newest });
+        }
+        self.note(*newest, change).await;
+        Ok(newest)
+    }
+
+    async fn note(&self, epoch: Epoch, change: &str) {
+        info!(%epoch, "{change}");
+        let (path, line) = (self.dir.join("journal.log"), format!("{} {epoch} {change}\n", Timestamp::now()));
+        record(move || {
+            let mut journal = OpenOptions::new().append(true).create(true).mode(0o600).open(&path)?;
+            journal.write_all(line.as_bytes())?;
+            if journal.metadata()?.len() > JOURNAL_BYTES {
+                fs::rename(&path, path.with_extension("old"))
+            } else {
+                Ok(())
+            }
+        })
+        .await;
+    }
+}
+
+/// Writes down what is also known in memory. A full disk must not keep a member from being healed.
+pub(crate) async fn record(write: impl FnOnce() -> io::Result<()> + Send + 'static) {
+    if let Err(error) = tokio::task::spawn_blocking(write).await.map_err(io::Error::from).flatten() {
+        warn!(%error, "the agent cannot write its state");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use futures::FutureExt;
+
+    use super::*;
+
+    const OLD: Epoch = Epoch { incarnation: 0, revision: 900 };
+    const NEW: Epoch = Epoch { incarnation: 1, revision: 2 };
+
+    #[tokio::test]
+    async fn a_former_leader_is_refused_also_after_a_restart() {
+        let dir = tempfile::tempdir().unwrap();
+        Fence::open(dir.path()).unwrap().hear(NEW).await;
+        let fence = Fence::open(dir.path()).unwrap();
+        fence.hear(OLD).await;
+        for (epoch, is_let_through) in [(Some(OLD), false), (None, false), (Some(NEW), true)] {
+            assert_eq!(fence.admit(epoch, "stop").await.is_ok(), is_let_through, "{epoch:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn a_new_epoch_begins_once_the_changes_of_the_former_have_ended() {
+        let dir = tempfile::tempdir().unwrap();
+        let fence = Fence::open(dir.path()).unwrap();
+        fence.hear(OLD).await;
+        let under_way = fence.admit(Some(OLD), "stop").await.unwrap();
+        assert!(fence.hear(NEW).now_or_never().is_none());
+        drop(under_way);
+        fence.hear(NEW).await;
+        let journal = fs::read_to_string(dir.path().join("journal.log")).unwrap();
+        let lines: Vec<_> = journal.lines().map(|line| line.split_once(' ').unwrap().1).collect();
+        assert_eq!(lines, ["0.900 begin", "0.900 stop", "1.2 begin"]);
+    }
+}

@@ -1,0 +1,159 @@
+//! Keeps the member of a pod running while no control plane does: after a crash of etcd, and after a restart of the node.
+//!
+//! It only ever restarts a member on its own data. Founding, joining and forcing are done once, when a leader asks.
+
+use std::{
+    io::{self, Write},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use cetcd_core::{
+    clock::is_over,
+    member::{LogRange, MemberCertificates, MemberSpec, Start},
+    observed::Process,
+    plan::back_off,
+};
+use cetcd_endpoint::files::write_atomically;
+use cetcd_runtime::{Error, Members, Stop};
+use jiff::Timestamp;
+use tokio::{
+    sync::{Mutex, MutexGuard},
+    time::timeout,
+};
+use tracing::warn;
+
+use crate::{fence::record, protocol::Call};
+
+/// Between two observations of a member that does not end.
+const EVERY: Duration = Duration::from_secs(1);
+/// Lines of etcd's log that are passed on at each.
+const LINES: usize = 500;
+
+/// The member that is meant to run, if any.
+type Intent = Option<MemberSpec>;
+
+/// Restarts the one member of an agent.
+pub struct Supervisor {
+    members: Arc<dyn Members>,
+    file: PathBuf,
+    intent: Mutex<Intent>,
+}
+
+impl Supervisor {
+    /// Reads from `dir`, on the member's volume, whether it is meant to run.
+    pub fn open(members: Arc<dyn Members>, dir: &Path) -> Arc<Self> {
+        let file = dir.join("intent.json");
+        let intent =
+            crate::read_json(&file).inspect_err(|error| warn!("{error}; the member waits for the control plane"));
+        Arc::new(Self { members, intent: Mutex::new(intent.ok().flatten()), file })
+    }
+
+    /// Restarts the member whenever it ends, and copies its log to standard output. Never returns.
+    pub async fn run(&self) {
+        let (mut ended, mut from, mut said) = (self.members.changes(), None, None);
+        loop {
+            let failure = self.attend(&mut from).await.err().map(|error| error.to_string());
+            if let Some(failure) = failure.as_ref().filter(|_| failure != said) {
+                warn!("{failure}");
+            }
+            said = failure;
+            // Its end and the time mean the same here.
+            let _ = timeout(EVERY, ended.recv()).await;
+        }
+    }
+
+    async fn attend(&self, from: &mut Option<u64>) -> Result<(), Error> {
+        let intent = self.intent.lock().await;
+        let Some(spec) = intent.as_ref() else { return Ok(()) };
+        let seen = self.members.observe(&spec.instance).await?.members;
+        let is_due = seen.iter().any(|member| match member.process {
+            Process::Exited { at, quick_exits } => is_over(at, back_off(quick_exits), Timestamp::now()),
+            process => process == Process::Absent,
+        });
+        let started = if is_due { self.members.ensure(spec).await } else { Ok(()) };
+        let page = self.members.log(&spec.instance, spec.ordinal, LogRange { from: *from, lines: LINES }).await?;
+        *from = Some(page.next);
+        // `cetcd logs` reads the file, where `kubectl logs` gets nothing.
+        let _ = page.lines.iter().try_for_each(|line| writeln!(io::stdout(), "{line}"));
+        started
+    }
+
+    /// Whether a member is meant to run.
+    pub async fn has_member(&self) -> bool {
+        self.intent.lock().await.is_some()
+    }
+
+    /// Ends the member, since its pod ends. The next pod starts it again.
+    pub async fn shut_down(&self) -> Result<(), Error> {
+        let Some(spec) = self.intent.lock().await.take() else { return Ok(()) };
+        self.members.stop(&spec.instance, spec.ordinal, Stop::Gracefully).await
+    }
+
+    /// Records what a call means for the member. Nothing is restarted for as long as the answer is held.
+    pub(crate) async fn note(&self, call: &Call) -> Option<MutexGuard<'_, Intent>> {
+        let mut intent = self.intent.lock().await;
+        *intent = after(intent.as_ref(), call)?;
+        let (file, next) = (self.file.clone(), intent.clone());
+        record(move || match next {
+            Some(spec) => write_atomically(&file, &serde_json::to_vec(&spec)?, true),
+            // That needs no room on the disk.
+            None if file.exists() => std::fs::remove_file(&file),
+            None => Ok(()),
+        })
+        .await;
+        Some(intent)
+    }
+}
+
+/// What is meant to run after `call`; `None` where that stays.
+fn after(intent: Option<&MemberSpec>, call: &Call) -> Option<Intent> {
+    match call {
+        Call::Ensure(spec) => Some(Some(MemberSpec { start: Start::Existing, ..MemberSpec::clone(spec) })),
+        Call::PutCertificates { certificates, .. } => {
+            let MemberCertificates { ca, peer_ca, .. } = intent?.certificates.clone();
+            let certificates = MemberCertificates { ca, peer_ca, ..MemberCertificates::clone(certificates) };
+            Some(Some(MemberSpec { certificates, ..intent?.clone() }))
+        }
+        Call::Stop { .. } | Call::Remove { .. } | Call::Quarantine { .. } | Call::SwapData { .. } => Some(None),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use cetcd_core::{EtcdVersion, InstanceId, instance::Spec};
+
+    use super::*;
+
+    fn spec(start: Start) -> MemberSpec {
+        MemberSpec {
+            instance: InstanceId::parse("etcd-abcd1234").unwrap(),
+            ordinal: 0,
+            run: Spec::new(EtcdVersion::new(3, 6, 0)).run_config(0),
+            client: ([10, 0, 0, 1], 2379).into(),
+            peer: ([10, 0, 0, 1], 2380).into(),
+            start,
+            initial_cluster: String::new(),
+            token: String::new(),
+            certificates: MemberCertificates::default(),
+        }
+    }
+
+    #[test]
+    fn a_restart_neither_founds_nor_joins_nor_forces() {
+        for start in [Start::New, Start::Join, Start::Forced] {
+            assert_eq!(after(None, &Call::Ensure(Box::new(spec(start)))), Some(Some(spec(Start::Existing))));
+        }
+    }
+
+    #[test]
+    fn a_restart_does_not_let_a_revoked_certificate_in_again() {
+        let before = spec(Start::Existing);
+        let certificates = Box::new(MemberCertificates { revoked: vec![1], ..MemberCertificates::default() });
+        let call = Call::PutCertificates { instance: before.instance.clone(), ordinal: 0, certificates };
+        assert_eq!(after(Some(&before), &call).flatten().unwrap().certificates.revoked, [1]);
+    }
+}

@@ -1,0 +1,85 @@
+//! Joins the service with Kubernetes.
+
+use std::sync::Arc;
+
+use anyhow::{Context, Result};
+use async_trait::async_trait;
+use cetcd_controller::World;
+use cetcd_core::{Instance, member::KeyPair, network::Vpc};
+use cetcd_gateway::{Gateway, service::Service};
+use cetcd_pki::{Authority, CA_LIFE};
+use cetcd_runtime_kubernetes::{Kubernetes, Options, resource};
+use cetcd_store::{Compare, Txn, records};
+use serde_json::Value;
+use tokio_util::sync::CancellationToken;
+
+use super::Base;
+
+/// The sealed authority of all agents in pods.
+const AUTHORITY: &str = "control/agents";
+
+/// The world with Kubernetes in it, where any network is on it; and that, where its custom resources are to be followed.
+pub(super) async fn open(base: &Base, world: World, stop: &CancellationToken) -> Result<(World, Option<Kubernetes>)> {
+    let settings = base.settings.kubernetes.clone();
+    let options = Options {
+        namespaces: base.networks.0.iter().filter_map(Vpc::on_kubernetes).map(|on| on.namespace).collect(),
+        networks: base.settings.networks.clone(),
+        kubeconfig: settings.kubeconfig,
+        agent_image: settings.agent_image,
+        images: settings.images,
+        control_namespace: settings.control_namespace,
+        metrics_namespace: settings.metrics_namespace,
+        labelled_clients: settings.labelled_clients,
+    };
+    if options.namespaces.is_empty() {
+        return Ok((world, None));
+    }
+    let kubernetes =
+        Kubernetes::open(options, authority(base).await?, Arc::clone(&world.leadership), Arc::clone(&base.clock), stop)
+            .await?;
+    let resources = settings.custom_resources.then(|| kubernetes.clone());
+    Ok((World { orchestrator: Some(Arc::new(kubernetes)), ..world }, resources))
+}
+
+/// The first control plane makes it. Each start prolongs it under the same key, so that it never ends.
+async fn authority(Base { store, sealer, clock, .. }: &Base) -> Result<Authority> {
+    if store.get(AUTHORITY).await?.is_none() {
+        let new = Authority::create("cetcd agents", clock.now(), CA_LIFE)?;
+        let pair = KeyPair { cert: new.cert_pem().to_owned(), key: new.key_pem().to_string() };
+        store
+            .txn(Txn::new().when(Compare::absent(AUTHORITY)).then(records::put_secret(
+                sealer,
+                AUTHORITY,
+                &records::encode(&pair),
+            )))
+            .await?;
+    }
+    let stored = store.get(AUTHORITY).await?.context("the authority of agents is not in the store")?;
+    let pair: KeyPair = serde_json::from_slice(&sealer.open(AUTHORITY, &stored.value)?)?;
+    Ok(Authority::from_pem(&pair.cert, &pair.key)?.extended(clock.now(), CA_LIFE)?)
+}
+
+/// Keeps instances as custom resources describe them. Never returns.
+pub(super) async fn follow_resources(kubernetes: Kubernetes, gateway: Gateway<Service>, region: String) {
+    resource::run(&kubernetes, &OwnApi { gateway, region }).await;
+}
+
+struct OwnApi {
+    gateway: Gateway<Service>,
+    region: String,
+}
+
+#[async_trait]
+impl resource::Api for OwnApi {
+    async fn find(&self, owner: &str) -> Result<Option<Arc<Instance>>, String> {
+        self.gateway.owned_by(owner).await.map_err(|error| error.to_string())
+    }
+
+    async fn call(&self, owner: &str, action: &str, parameters: Value) -> Result<Value, String> {
+        self.gateway.call_for(owner, &self.region, action, &parameters).await.map_err(|error| error.to_string())
+    }
+
+    async fn release(&self, instance: &Instance, released: bool) -> Result<(), String> {
+        self.gateway.release(instance, released).await.map_err(|error| error.to_string())
+    }
+}

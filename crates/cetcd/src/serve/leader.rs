@@ -1,0 +1,74 @@
+//! All that only one control plane does at a time.
+
+use std::{sync::Arc, time::Duration};
+
+use cetcd_alert::Deliveries;
+use cetcd_controller::{Controller, Metrics, World, prometheus::PrometheusWorld};
+use cetcd_gateway::{Gateway, service::Service};
+use tokio::sync::oneshot;
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use crate::{metering::Meter, settings::Settings};
+
+/// How long the first observation of every instance is waited for: one that cannot be observed must not keep the others from
+/// being served.
+const FIRST_OBSERVATION: Duration = Duration::from_secs(10);
+const UPKEEP_EVERY: Duration = Duration::from_secs(15);
+
+/// What each term begins with.
+pub(super) struct Leader {
+    pub settings: Settings,
+    pub gateway: Gateway<Service>,
+    pub world: World,
+    pub metrics: Metrics,
+    pub meter: Meter,
+    pub prometheus: PrometheusWorld,
+    pub alerts: cetcd_alert::Dependencies,
+    /// Where custom resources are followed.
+    #[cfg(feature = "kubernetes")]
+    pub resources: Option<cetcd_runtime_kubernetes::Kubernetes>,
+    /// Cancelled once every instance was observed.
+    pub observed: CancellationToken,
+}
+
+impl Leader {
+    /// Leads until `end`. Nothing of the term goes on when this returns.
+    pub async fn lead(&self, end: &CancellationToken) {
+        let (work, (observed, first_observation)) = (TaskTracker::new(), oneshot::channel());
+        let view = Arc::clone(&self.gateway.service().view);
+        let controller =
+            Controller::new(self.world.clone(), view, self.metrics.clone(), cetcd_controller::Options::default());
+        work.spawn(controller.run(end.clone(), observed));
+        work.spawn(self.meter.clone().run(end.clone()));
+        work.spawn(self.prometheus.clone().run(end.clone()));
+        #[cfg(feature = "kubernetes")]
+        if let Some(kubernetes) = self.resources.clone() {
+            let region = super::root::preferred_region(&self.settings.regions).to_owned();
+            work.spawn(end.clone().run_until_cancelled_owned(super::kubernetes::follow_resources(
+                kubernetes,
+                self.gateway.clone(),
+                region,
+            )));
+        }
+        let _ = tokio::time::timeout(FIRST_OBSERVATION, first_observation).await;
+        self.observed.cancel();
+        // Only now: what was recorded before may be long over.
+        let webhooks = self.settings.alerts.webhooks.clone();
+        work.spawn(Deliveries::new(self.alerts.clone(), webhooks, cetcd_alert::Options::default()).run(end.clone()));
+        end.run_until_cancelled(self.upkeep()).await;
+        work.close();
+        work.wait().await;
+    }
+
+    /// Makes the requests that no person makes: it ends instances whose lease has ended, and begins patches.
+    async fn upkeep(&self) {
+        let (service, World { clock, policies, leadership, .. }) = (self.gateway.service(), &self.world);
+        loop {
+            tokio::time::sleep(UPKEEP_EVERY).await;
+            if leadership.epoch().is_some() {
+                service.end_expired(clock.now()).await;
+                service.patch(policies, self.settings.upgrade.concurrency.get().into(), clock.now()).await;
+            }
+        }
+    }
+}

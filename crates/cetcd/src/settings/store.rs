@@ -1,0 +1,70 @@
+//! Where the service keeps its own records.
+
+use std::path::PathBuf;
+
+use anyhow::{Context, Result, ensure};
+use serde::{Deserialize, Serialize};
+
+/// Where the service keeps its own records. Each setting is a flag, too.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
+#[serde(default, deny_unknown_fields)]
+pub struct Store {
+    /// An etcd cluster that several control planes share, as etcd://HOST:2379,… [default: SQLite in the data directory]
+    #[arg(long = "store", value_name = "URL")]
+    pub url: Option<String>,
+    /// PEM file with the CA of that etcd; no TLS without it
+    #[arg(long = "store-ca", value_name = "FILE")]
+    pub ca: Option<PathBuf>,
+    /// PEM file with the certificate that is presented to it
+    #[arg(long = "store-cert", value_name = "FILE")]
+    pub cert: Option<PathBuf>,
+    /// PEM file with the key of that certificate
+    #[arg(long = "store-key", value_name = "FILE")]
+    pub key: Option<PathBuf>,
+    /// File with 32 bytes, which are the master key where the data directory has none
+    #[arg(long, value_name = "FILE")]
+    pub master_key: Option<PathBuf>,
+}
+
+impl Store {
+    /// The same, with what `other` has where this has nothing. Paths become absolute: commands run in any folder.
+    #[must_use]
+    pub fn or(self, other: Self) -> Self {
+        let file = |own: Option<PathBuf>, other| own.or(other).map(|path| std::path::absolute(&path).unwrap_or(path));
+        Self {
+            url: self.url.or(other.url),
+            ca: file(self.ca, other.ca),
+            cert: file(self.cert, other.cert),
+            key: file(self.key, other.key),
+            master_key: file(self.master_key, other.master_key),
+        }
+    }
+
+    /// How etcd is reached; `None` for SQLite.
+    pub fn etcd(&self) -> Result<Option<cetcd_store_etcd::Options>> {
+        let Some(url) = &self.url else { return Ok(None) };
+        let endpoints: Vec<String> =
+            url.split(',').map(|one| one.trim().trim_start_matches("etcd://").to_owned()).collect();
+        let is_address = |one: &String| {
+            !one.contains(['/', '@']) && one.rsplit_once(':').is_some_and(|(_, port)| port.parse::<u16>().is_ok())
+        };
+        ensure!(
+            url.starts_with("etcd://") && endpoints.iter().all(is_address),
+            "`store.url` (--store) has the form etcd://HOST:2379,HOST:2379"
+        );
+        ensure!(
+            self.cert.is_some() == self.key.is_some() && (self.cert.is_none() || self.ca.is_some()),
+            "`store.cert` and `store.key` go together, and need `store.ca`"
+        );
+        let read = |path: &Option<PathBuf>| {
+            path.as_ref()
+                .map(|path| std::fs::read(path).with_context(|| format!("cannot read {}", path.display())))
+                .transpose()
+        };
+        Ok(Some(cetcd_store_etcd::Options {
+            endpoints,
+            ca: read(&self.ca)?,
+            identity: read(&self.cert)?.zip(read(&self.key)?),
+        }))
+    }
+}

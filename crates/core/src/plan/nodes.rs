@@ -1,0 +1,39 @@
+//! Members on the nodes of an orchestrator: their objects, nodes that are lost, and nodes that are drained.
+
+use super::{Action, Fact, Inputs, Plan, membership};
+use crate::presence::Doubt;
+
+/// Brings the objects to what the recorded members need.
+pub(super) fn apply_objects(inputs: &Inputs<'_>) -> Option<Plan> {
+    let drift = inputs.observed.drift.as_ref().filter(|drift| drift.is_due)?;
+    Some(Action::ApplyObjects.because(Fact::ObjectsDiffer { objects: drift.objects.clone() }))
+}
+
+/// No change is done while the orchestrator refuses a part of it, such as a larger volume.
+pub(super) fn await_objects(inputs: &Inputs<'_>) -> Option<Plan> {
+    let objects = inputs.observed.drift.as_ref()?.objects.clone();
+    Some(Plan::wait(None, Fact::ObjectsDiffer { objects }))
+}
+
+/// Retires a member that has been unreachable for long, where a quorum serves without it. From there it is one too many and
+/// a place is missing, as in a move. It may still run: once it is removed, its peers refuse it.
+pub(super) fn replace_unreachable(inputs: &Inputs<'_>) -> Option<Plan> {
+    let after = inputs.policies.replace_after?;
+    inputs.observed.membership.as_ref()?;
+    let (record, _) = inputs.observed_members().find(|(record, member)| {
+        let Some(Doubt::Unobserved { since, .. }) = member.data.doubt() else { return false };
+        !record.retired
+            && member.serving().is_none()
+            && inputs.now.duration_since(*since) >= after
+            && membership::others_hold_quorum(inputs, record.ordinal)
+    })?;
+    Some(Action::RetireMember { ordinal: record.ordinal }.because(inputs.why_down(&[record.ordinal])))
+}
+
+/// Transfers leadership away from a member that is about to be evicted.
+pub(super) fn vacate(inputs: &Inputs<'_>) -> Option<Plan> {
+    let stays = |ordinal: u32| !inputs.observed.draining.contains(&ordinal);
+    let ordinal = inputs.observed.members.iter().find(|member| member.leads() && !stays(member.ordinal))?.ordinal;
+    inputs.serving().iter().find(|(record, _)| stays(record.ordinal))?;
+    Some(inputs.successor(ordinal, |record| stays(record.ordinal))?.because(Fact::NodeIsDrained { ordinal }))
+}

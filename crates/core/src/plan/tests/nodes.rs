@@ -1,0 +1,106 @@
+//! Nodes that are lost or drained, and objects of an orchestrator.
+
+use jiff::SignedDuration;
+
+use super::healing::{NOW, well};
+use crate::{
+    Instance, Status,
+    action::Action,
+    observed::{Drift, Health, Observed, ObservedMember, Process},
+    plan::Step,
+    policies::Policies,
+    presence::{Doubt, Presence},
+    testing::{Given, at, client},
+};
+
+type World = (Instance, Status, Observed);
+
+fn action((instance, status, observed): &World) -> Option<Action> {
+    let policies = Policies { replace_after: Some(SignedDuration::from_secs(300)), ..Policies::default() };
+    match (Given { policies, ..Given::default() }).plan(instance, status, observed, at(NOW)) {
+        Step::Act(action) => Some(action),
+        Step::Wait { .. } | Step::Converged => None,
+    }
+}
+
+/// Three members, of which the first `count` have been unreachable for so long.
+fn unreachable(count: u8, seconds: i64) -> World {
+    let mut world = well(3);
+    for member in world.2.members.iter_mut().take(count.into()) {
+        member.process = Process::Unknown;
+        member.data = Presence::Unknown(Doubt::Unobserved { since: at(NOW - seconds), error: String::new() });
+        member.health = Health::NotServing(String::new());
+    }
+    world.2.endpoint.backends = (count..3).map(client).collect();
+    world
+}
+
+#[test]
+fn a_member_on_a_lost_node_is_retired_and_removed_and_its_volume_is_kept() {
+    let mut world = unreachable(1, 300);
+    assert_eq!(action(&world), Some(Action::RetireMember { ordinal: 0 }));
+    world.1.members[0].retired = true;
+    assert_eq!(action(&world), Some(Action::RemoveFromCluster { ordinal: 0, id: 0 }));
+    world.2.membership.as_mut().unwrap().remove(0);
+    assert_eq!(action(&world), Some(Action::AbandonMember { ordinal: 0 }));
+    world.2.members[0] = ObservedMember::absent(0);
+    assert_eq!(action(&world), Some(Action::DropMember { ordinal: 0 }));
+}
+
+#[test]
+fn no_member_is_retired_before_its_time_or_without_a_quorum_or_while_it_serves() {
+    let mut serves = well(3);
+    serves.2.members[0] =
+        ObservedMember { health: serves.2.members[0].health.clone(), ..unreachable(1, 900).2.members.remove(0) };
+    for world in [unreachable(1, 299), unreachable(2, 900), serves] {
+        assert_eq!(action(&world), None);
+    }
+}
+
+#[test]
+fn clients_leave_a_minority_that_is_cut_off_without_waiting_for_an_election() {
+    let leaves = Action::ServeEndpoint { backends: vec![client(1), client(2)], public: None };
+    for (count, expected) in [(1, Some(leaves)), (2, None)] {
+        let mut world = unreachable(count, 1);
+        for member in &mut world.2.members {
+            member.health = Health::NotServing(String::new());
+        }
+        (world.2.membership, world.2.endpoint.backends) = (None, (0..3).map(client).collect());
+        assert_eq!(action(&world), expected);
+    }
+}
+
+#[test]
+fn a_deletion_does_not_wait_for_a_lost_node() {
+    let mut world = unreachable(3, 0);
+    (world.0.spec.deleting, world.2.endpoint.routed) = (true, false);
+    assert_eq!(action(&world), Some(Action::AbandonMember { ordinal: 0 }));
+}
+
+#[test]
+fn new_clients_and_then_leadership_leave_a_node_that_is_drained() {
+    let mut world = well(3);
+    world.2.draining = vec![0, 2];
+    assert_eq!(action(&world), Some(Action::ServeEndpoint { backends: vec![client(1)], public: None }));
+    world.2.endpoint.backends = vec![client(1)];
+    assert_eq!(action(&world), Some(Action::MoveLeader { from: 2, to: 1, id: 1 }));
+}
+
+#[test]
+fn nothing_moves_where_all_nodes_are_cordoned() {
+    let mut world = well(3);
+    world.2.draining = vec![0, 1, 2];
+    assert_eq!(action(&world), None);
+}
+
+#[test]
+fn an_object_that_is_refused_is_waited_for_and_keeps_no_member_down() {
+    let mut world = well(3);
+    let drift = |is_due| Some(Drift { objects: "Pod a".to_owned(), is_due });
+    world.2.drift = drift(true);
+    assert_eq!(action(&world), Some(Action::ApplyObjects));
+    world.2.drift = drift(false);
+    assert_eq!(super::healing::decided(&world), Step::Wait { until: None });
+    (world.2.members[0].process, world.2.members[0].health) = (Process::Absent, Health::NotAsked);
+    assert_eq!(action(&world), Some(Action::RestartMembers { ordinals: vec![0] }));
+}

@@ -1,0 +1,79 @@
+//! A gateway that is one of several over the same store.
+//!
+//! SDKs carry nothing from one answer to the next request. So each request first waits until this replica shows all that was
+//! stored before it came: a caller reads its own writes, and a key that was deleted opens no replica.
+
+use std::{sync::Arc, time::Duration};
+
+use cetcd_api::{Code, Error};
+use cetcd_signature::MAX_SKEW_SECONDS;
+use cetcd_store::{Compare, Store, Txn, view::View};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, timeout},
+};
+
+use crate::{Accounts, replay::Fingerprint};
+
+/// Longer than an election in the store.
+const LONGEST: Duration = Duration::from_secs(7);
+
+/// What keeps one gateway in step with the others.
+pub struct Replica {
+    store: Arc<dyn Store>,
+    view: Arc<View>,
+    accounts: Arc<Accounts>,
+    caught_up: Mutex<CaughtUp>,
+}
+
+#[derive(Default)]
+struct CaughtUp {
+    /// All that was stored before this shows.
+    at: Option<Instant>,
+    accounts_revision: u64,
+}
+
+fn unavailable() -> Error {
+    Error::new(
+        Code::ServiceUnavailable,
+        "The metadata store of the service does not answer. Clusters continue to serve their clients, but are not managed meanwhile. Try again; the operator finds the reason in the log of `cetcd serve`.",
+        "服务的元数据存储无响应。各集群仍在为客户端提供服务，但暂时无法管理。请稍后重试；运维人员可在 `cetcd serve` 的日志中查看原因。",
+    )
+}
+
+impl Replica {
+    /// `view` and `accounts` follow `store`.
+    pub fn new(store: Arc<dyn Store>, view: Arc<View>, accounts: Arc<Accounts>) -> Self {
+        Self { store, view, accounts, caught_up: Mutex::default() }
+    }
+
+    /// Waits until all shows that was stored before now. Requests that wait together share one question to the store.
+    pub async fn catch_up(&self) -> Result<(), Error> {
+        let came = Instant::now();
+        let catch_up = async {
+            let mut caught_up = self.caught_up.lock().await;
+            if caught_up.at <= Some(came) {
+                let at = Some(Instant::now());
+                self.view.wait_for(self.store.revision().await.ok()?).await;
+                let accounts_revision = self.view.accounts_revision();
+                if caught_up.accounts_revision != accounts_revision {
+                    self.accounts.refresh().await.ok()?;
+                }
+                *caught_up = CaughtUp { at, accounts_revision };
+            }
+            Some(())
+        };
+        timeout(LONGEST, catch_up).await.ok().flatten().ok_or_else(unavailable)
+    }
+
+    /// Whether no replica has seen this request of signature v1 before.
+    pub(crate) async fn is_first(&self, request: Fingerprint) -> Result<bool, Error> {
+        let key = format!("control/requests/{}", hex::encode(request));
+        let noted = async {
+            // Its timestamp may be as far ahead as it may be behind.
+            let lease = self.store.grant(Duration::from_secs(2 * MAX_SKEW_SECONDS.unsigned_abs() + 1)).await?;
+            self.store.txn(Txn::new().when(Compare::absent(&key)).put_with_lease(&key, "", lease)).await
+        };
+        Ok(noted.await.map_err(|_| unavailable())?.succeeded)
+    }
+}

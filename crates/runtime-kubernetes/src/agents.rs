@@ -1,0 +1,77 @@
+//! The certificates by which agents in pods and the control plane know each other.
+
+use std::{net::IpAddr, sync::Arc, time::Duration};
+
+use cetcd_agent::{
+    Remote, Target,
+    certificates::{CA, CALLER, CERTIFICATE, KEY},
+};
+use cetcd_core::{InstanceId, certificates::Validity, epoch::Leadership};
+use cetcd_pki::{Authority, CA_LIFE, LeafRequest, tls::Presents};
+use cetcd_runtime::Error;
+use jiff::Timestamp;
+use rustls::ClientConfig;
+use serde_json::json;
+use tokio::sync::broadcast;
+
+use crate::{
+    failed,
+    manifests::AGENT_PORT,
+    object::{Object, VALIDITY},
+};
+
+/// Three heartbeats. Clients are sent to a node that is cut off until this has passed.
+const TIMEOUT: Duration = Duration::from_millis(1500);
+
+pub struct Agents {
+    authority: Authority,
+    tls: ClientConfig,
+    leadership: Arc<dyn Leadership>,
+    /// The instances of which a process ended, or an agent was lost or found.
+    pub changes: broadcast::Sender<InstanceId>,
+}
+
+/// A pod and its Secret have one name. An address goes from pod to pod: another's agent would say that the data is gone.
+fn host_name(object: &Object) -> String {
+    format!("{}.agent.cetcd.local", object.name())
+}
+
+impl Agents {
+    pub fn new(authority: Authority, leadership: Arc<dyn Leadership>, now: Timestamp) -> Result<Self, Error> {
+        let doing = "make the certificate that agents let in";
+        // Its key never leaves this process.
+        let own = authority.issue_client(CALLER, now, CA_LIFE).map_err(|error| failed(doing, error))?;
+        let presents = Presents {
+            authorities: authority.cert_pem().as_bytes(),
+            certificate: own.cert_pem.as_bytes(),
+            key: own.key_pem.as_bytes(),
+        };
+        let tls = presents.client().map_err(|error| failed(doing, error))?;
+        Ok(Self { authority, tls, leadership, changes: broadcast::Sender::new(crate::cache::KEPT) })
+    }
+
+    /// The Secret with a new certificate and key.
+    pub fn issue(&self, secret: &Object, now: Timestamp) -> Result<Object, Error> {
+        let refused = |error| failed(format!("issue a certificate for {}", secret.name()), error);
+        let leaf = self.authority.issue_server(&LeafRequest::new(now).dns([host_name(secret)])).map_err(refused)?;
+        let validity =
+            Validity { from: cetcd_pki::inspect(&leaf.cert_pem).map_err(refused)?.not_before, until: leaf.not_after };
+        let mut secret = secret.clone();
+        secret.json["stringData"] =
+            json!({ CA: self.authority.cert_pem(), CERTIFICATE: leaf.cert_pem, KEY: *leaf.key_pem });
+        secret.json["metadata"]["annotations"] = json!({ VALIDITY: json!(validity).to_string() });
+        Ok(secret)
+    }
+
+    /// The agent of a pod, which has this address.
+    pub fn connect(&self, pod: &Object, address: IpAddr) -> Result<Arc<Remote>, Error> {
+        Ok(Remote::new(Target {
+            address: (address, AGENT_PORT).into(),
+            name: host_name(pod).try_into().map_err(|error| failed(format!("reach {}", pod.name()), error))?,
+            tls: self.tls.clone(),
+            timeout: TIMEOUT,
+            leadership: Arc::clone(&self.leadership),
+            changes: self.changes.clone(),
+        }))
+    }
+}

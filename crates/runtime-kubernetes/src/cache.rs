@@ -1,0 +1,161 @@
+//! The objects of all instances in memory, fed by watches. While the API server is away they stay as they were last seen, and
+//! members are healed through their agents all the same.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use cetcd_core::InstanceId;
+use cetcd_runtime::Error;
+use futures::StreamExt;
+use kube::{
+    Api,
+    api::DynamicObject,
+    runtime::watcher::{self, Event},
+};
+use tokio::sync::{broadcast, watch};
+
+use crate::{
+    failed, lock,
+    object::{INSTANCE, Kind, Object, Present, text},
+};
+
+/// How many changes are kept for a receiver.
+pub const KEPT: usize = 4096;
+/// Before a watch that failed is begun again.
+const AGAIN: Duration = Duration::from_secs(2);
+/// The same for nodes, which the service may have no right to read.
+const NODES_AGAIN: Duration = Duration::from_secs(20);
+
+pub struct Cache {
+    tables: Mutex<Tables>,
+    updated: watch::Sender<()>,
+    pub changes: broadcast::Sender<InstanceId>,
+}
+
+#[derive(Default)]
+struct Tables {
+    instances: BTreeMap<(String, InstanceId), Present>,
+    /// What was never listed, by namespace, and why: not seen is not absent.
+    unlisted: BTreeMap<(String, Kind), String>,
+    cordoned: BTreeSet<String>,
+}
+
+impl Cache {
+    pub fn new(namespaces: &BTreeSet<String>) -> Arc<Self> {
+        let all = namespaces.iter().flat_map(|namespace| Kind::OF_INSTANCES.map(|kind| (namespace.clone(), kind)));
+        let unlisted = all.map(|key| (key, "the API server has not answered yet".to_owned())).collect();
+        let tables = Mutex::new(Tables { unlisted, ..Tables::default() });
+        Arc::new(Self { tables, updated: watch::Sender::new(()), changes: broadcast::Sender::new(KEPT) })
+    }
+
+    /// The objects of an instance.
+    pub fn of(&self, namespace: &str, id: &InstanceId) -> Result<Present, Error> {
+        let tables = lock(&self.tables);
+        if let Some(((_, kind), why)) = tables.unlisted.iter().find(|((of, _), _)| of == namespace) {
+            return Err(failed(format!("list each {kind:?} in the namespace {namespace}"), why));
+        }
+        Ok(tables.instances.get(&(namespace.to_owned(), id.clone())).cloned().unwrap_or_default())
+    }
+
+    pub fn is_listed(&self) -> bool {
+        lock(&self.tables).unlisted.is_empty()
+    }
+
+    /// Whether a pod is being evicted, or will be soon.
+    pub fn is_drained(&self, pod: &Object) -> bool {
+        pod.is_terminating() || lock(&self.tables).cordoned.contains(text(&pod.json["spec"]["nodeName"]))
+    }
+
+    /// Waits until `holds`, for `longest` at the most.
+    pub async fn until(&self, longest: Duration, holds: impl Fn() -> bool) {
+        let mut updated = self.updated.subscribe();
+        // The caller goes on with what there is.
+        let _ = tokio::time::timeout(longest, async { while !holds() && updated.changed().await.is_ok() {} }).await;
+    }
+
+    /// Follows one kind in one namespace; nodes have none. Never returns.
+    pub async fn follow(self: Arc<Self>, api: Api<DynamicObject>, namespace: String, kind: Kind) {
+        let config = watcher::Config::default();
+        let config =
+            if kind == Kind::Node { config.fields("spec.unschedulable=true") } else { config.labels(INSTANCE) };
+        let (mut events, mut listed, mut is_failing) = (watcher::watcher(api, config).boxed(), Vec::new(), false);
+        while let Some(event) = events.next().await {
+            let was_failing = is_failing;
+            is_failing = event.is_err() || (was_failing && matches!(event, Ok(Event::Init)));
+            let changed = match event {
+                Ok(Event::Init) => {
+                    listed.clear();
+                    continue;
+                }
+                Ok(Event::InitApply(object)) => {
+                    listed.push(Object::read(kind, object));
+                    continue;
+                }
+                Ok(Event::InitDone) => lock(&self.tables).replace(&namespace, kind, std::mem::take(&mut listed)),
+                Ok(Event::Apply(object)) => lock(&self.tables).set(Object::read(kind, object), true),
+                Ok(Event::Delete(object)) => lock(&self.tables).set(Object::read(kind, object), false),
+                Err(error) => {
+                    if !was_failing {
+                        tracing::warn!(namespace, ?kind, %error, "objects of Kubernetes cannot be watched; what was last seen counts");
+                    }
+                    lock(&self.tables)
+                        .unlisted
+                        .entry((namespace.clone(), kind))
+                        .and_modify(|why| *why = error.to_string());
+                    tokio::time::sleep(if kind == Kind::Node { NODES_AGAIN } else { AGAIN }).await;
+                    continue;
+                }
+            };
+            self.updated.send_replace(());
+            for id in changed {
+                // Only a leader listens.
+                let _ = self.changes.send(id);
+            }
+        }
+    }
+}
+
+impl Tables {
+    /// Takes in that an object is there or gone. Answers the instances that it concerns.
+    fn set(&mut self, object: Object, is_there: bool) -> Vec<InstanceId> {
+        let name = object.name().to_owned();
+        if object.kind == Kind::Node {
+            let is_news = if is_there { self.cordoned.insert(name.clone()) } else { self.cordoned.remove(&name) };
+            let is_on_it =
+                |present: &Present| is_news && present.all(Kind::Pod).any(|pod| pod.json["spec"]["nodeName"] == name);
+            return self
+                .instances
+                .iter()
+                .filter(|(_, present)| is_on_it(present))
+                .map(|((_, id), _)| id.clone())
+                .collect();
+        }
+        let Some(id) = InstanceId::parse(object.label(INSTANCE)) else { return Vec::new() };
+        let key = (object.namespace().to_owned(), id.clone());
+        let present = self.instances.entry(key.clone()).or_default();
+        if is_there {
+            present.insert(object);
+        } else {
+            present.0.remove(&(object.kind, name));
+        }
+        if present.0.is_empty() {
+            self.instances.remove(&key);
+        }
+        vec![id]
+    }
+
+    fn replace(&mut self, namespace: &str, kind: Kind, listed: Vec<Object>) -> Vec<InstanceId> {
+        if kind == Kind::Node {
+            self.cordoned.clear();
+        }
+        self.instances.retain(|(of, _), present| {
+            present.0.retain(|(other, _), _| of != namespace || *other != kind);
+            !present.0.is_empty()
+        });
+        self.unlisted.remove(&(namespace.to_owned(), kind));
+        listed.into_iter().flat_map(|object| self.set(object, true)).collect()
+    }
+}

@@ -1,0 +1,272 @@
+//! From what the objects of an instance are and should be to the changes between. No I/O.
+
+#[cfg(test)]
+mod tests;
+
+use std::{collections::BTreeSet, fmt};
+
+use cetcd_core::{
+    certificates::Validity, network::EndpointKind, observed::Process, quorum::quorum, status::MemberRecord,
+};
+use cetcd_runtime::Layout;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+
+use crate::{
+    manifests::{MEMBER, Manifests, PROXY, SIZE, name},
+    object::{AGENT_IMAGE, DATA, IMAGE, Kind, NO_DATA, Object, QUARANTINED, QUARANTINED_AT, SERVING, VALIDITY, text},
+};
+
+/// Pods in front of an instance with `endpoint = "proxy"`.
+const PROXIES: usize = 2;
+
+/// What is done to one object.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Change {
+    pub verb: Verb,
+    pub object: Object,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Verb {
+    /// Only where there is none: a claim that the cache has missed keeps its labels.
+    Create,
+    Apply,
+    /// A Secret is applied with a new certificate.
+    Issue,
+    Label(&'static str, &'static str),
+    Patch(Value),
+    /// A pod gets these resources in place, and this annotation; it is deleted where Kubernetes cannot do that.
+    Resize(Value, String),
+    Delete,
+    /// Without waiting for a kubelet, which may be gone.
+    ForceDelete,
+}
+
+impl Verb {
+    fn of(self, object: &Object) -> Change {
+        Change { verb: self, object: object.clone() }
+    }
+}
+
+impl fmt::Display for Change {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let verb = match &self.verb {
+            Verb::Create => "create",
+            Verb::Apply => "apply",
+            Verb::Issue => "issue",
+            Verb::Label(label, value) => &format!("label {label}={value}"),
+            Verb::Patch(_) => "patch",
+            Verb::Resize(..) => "resize",
+            Verb::Delete | Verb::ForceDelete => "delete",
+        };
+        write!(f, "{verb} {:?} {}", self.object.kind, self.object.name())
+    }
+}
+
+/// Whether `found` has all of `wanted`. Kubernetes adds defaults, and people add labels.
+fn has_all(found: &Value, wanted: &Value) -> bool {
+    match (found, wanted) {
+        (_, Value::Object(wanted)) => wanted.iter().all(|(name, wanted)| has_all(&found[name], wanted)),
+        (Value::Array(found), Value::Array(wanted)) => {
+            found.len() == wanted.len() && found.iter().zip(wanted).all(|(found, wanted)| has_all(found, wanted))
+        }
+        _ => found == wanted,
+    }
+}
+
+/// Such a pod does not come back.
+fn has_ended(pod: &Object) -> bool {
+    ["Succeeded", "Failed"].contains(&text(&pod.json["status"]["phase"])) && !pod.is_terminating()
+}
+
+/// What is known of the agents of an instance, by the names of their pods.
+#[derive(Debug, Clone, Default)]
+pub struct Heard {
+    /// Those that answer.
+    pub answering: BTreeSet<String>,
+    /// The proxies that new connections should go to; `None` where that is not known.
+    pub proxies: Option<BTreeSet<String>>,
+}
+
+impl Manifests<'_> {
+    /// All changes, in the order in which they are made.
+    pub fn changes(&self, layout: Layout<'_>, heard: &Heard, now: Timestamp) -> Vec<Change> {
+        let Layout { instance, status, .. } = layout;
+        let Some(endpoint) = status.endpoint else { return Vec::new() };
+        if self.present.anchor().is_none() {
+            return vec![Verb::Apply.of(&self.anchor())];
+        }
+        let mut all = self.routing(heard);
+        all.extend(self.keep(self.endpoint(Some(endpoint.ip()))));
+        all.extend(self.keep(self.network_policy(instance.spec.internet.is_some())));
+        let voters = status.members.len().max(instance.spec.size.into());
+        let budget = self.budget(MEMBER, quorum(voters));
+        // The budget of a single member would block every drain.
+        all.extend(if voters > 1 { self.keep(budget) } else { self.remove(&budget) });
+        let public = self.public(self.present.route().and_then(|route| route.public).as_ref());
+        if status.public.is_some() {
+            all.extend(self.keep(public));
+        } else if instance.spec.internet.is_none() {
+            all.extend(self.remove(&public));
+        }
+        for record in &status.members {
+            all.extend(self.of_recorded(layout, record, heard, now));
+        }
+        let unrecorded = |object: &&Object| object.ordinal().is_some_and(|ordinal| status.member(ordinal).is_none());
+        all.extend(
+            self.present
+                .0
+                .values()
+                .map(AsRef::as_ref)
+                .filter(unrecorded)
+                .filter_map(|object| self.of_unrecorded(object)),
+        );
+        // What an upgrade that was cancelled leaves.
+        let image = self.options.images.get(status.version(&instance.spec));
+        let pull = self.present.get(Kind::Pod, &name(self.id, "pull"));
+        all.extend(
+            pull.filter(|pod| image.is_none_or(|image| pod.annotation(IMAGE) != image))
+                .and_then(|pod| self.remove(pod)),
+        );
+        if self.on.endpoint == EndpointKind::Proxy {
+            all.extend(self.of_proxies(layout, heard, now));
+        }
+        all
+    }
+
+    /// The labels by which the endpoint selects pods. Those that begin to serve come first.
+    pub fn routing(&self, heard: &Heard) -> Vec<Change> {
+        let route = self.present.route();
+        let is_backend = |pod: &Object| {
+            let address = self.present.get(Kind::Service, pod.name())?.cluster_ip()?;
+            Some(route.iter().flat_map(|route| &route.backends).any(|backend| backend.ip() == address))
+        };
+        let members = self.present.pods(MEMBER).map(|pod| (pod, is_backend(pod)));
+        let proxies = self
+            .present
+            .pods(PROXY)
+            .map(|pod| (pod, heard.proxies.as_ref().map(|serving| serving.contains(pod.name()))));
+        let known = members.chain(proxies).filter_map(|(pod, serves)| Some((pod, route.is_some() && serves?)));
+        let mut differing: Vec<_> = known.filter(|(pod, serves)| (pod.label(SERVING) == "true") != *serves).collect();
+        differing.sort_by_key(|(_, serves)| !serves);
+        differing
+            .into_iter()
+            .map(|(pod, serves)| Verb::Label(SERVING, if serves { "true" } else { "false" }).of(pod))
+            .collect()
+    }
+
+    /// Applies an object unless it is so.
+    pub fn keep(&self, wanted: Object) -> Option<Change> {
+        let is_so = self.found(&wanted).is_some_and(|found| has_all(&found.json, &wanted.json));
+        (!is_so).then_some(Change { verb: Verb::Apply, object: wanted })
+    }
+
+    /// Gives a pod's agent a certificate, and another when half of its life has passed.
+    pub fn certify(&self, pod: &Object, now: Timestamp) -> Option<Change> {
+        let secret = self.secret(pod);
+        let validity =
+            self.found(&secret).and_then(|found| serde_json::from_str::<Validity>(found.annotation(VALIDITY)).ok());
+        let is_fresh = validity
+            .is_some_and(|valid| valid.holds(now) && now.duration_since(valid.from) < valid.until.duration_since(now));
+        (!is_fresh).then_some(Change { verb: Verb::Issue, object: secret })
+    }
+
+    fn found(&self, wanted: &Object) -> Option<&Object> {
+        self.present.get(wanted.kind, wanted.name())
+    }
+
+    fn remove(&self, unwanted: &Object) -> Option<Change> {
+        self.found(unwanted).filter(|found| !found.is_terminating()).map(|found| Verb::Delete.of(found))
+    }
+
+    fn of_recorded(&self, layout: Layout<'_>, record: &MemberRecord, heard: &Heard, now: Timestamp) -> Vec<Change> {
+        let (pod, claim) = (self.member(layout.instance, record), self.claim(layout.instance, record));
+        let seen = layout.members.iter().find(|member| member.ordinal == record.ordinal);
+        let may_run = seen.is_some_and(|seen| seen.process == Process::Running || seen.serving().is_some());
+        let mut all = Vec::from_iter(self.keep(self.member_service(record.ordinal, Some(record.client.ip()))));
+        all.extend(self.certify(&pod, now));
+        match self.found(&claim) {
+            // A claim that a person deleted goes once no pod uses it.
+            Some(found) if found.is_terminating() || found.label(DATA) == QUARANTINED => {
+                let verb = if heard.answering.contains(pod.name()) { Verb::Delete } else { Verb::ForceDelete };
+                all.extend(self.found(&pod).filter(|_| !may_run).map(|pod| verb.of(pod)));
+                return all;
+            }
+            Some(found) => all.extend(grown(found, &claim)),
+            None => all.push(Verb::Create.of(&claim)),
+        }
+        all.extend(match self.found(&pod) {
+            None => Some(Verb::Create.of(&pod)),
+            Some(found) if has_ended(found) => Some(Verb::Delete.of(found)),
+            // A member ends by the planner's decision alone.
+            Some(found) if found.is_terminating() || may_run => None,
+            Some(found) => updated(found, &pod, heard.answering.contains(pod.name())),
+        });
+        all
+    }
+
+    /// What a member left goes, unless its claim may hold its data: a store from an older copy does not know every member.
+    fn of_unrecorded(&self, object: &Object) -> Option<Change> {
+        let claim = self.present.get(Kind::PersistentVolumeClaim, &name(self.id, object.ordinal()?));
+        match object.kind {
+            _ if claim.is_some_and(Object::may_hold_member) => None,
+            // It runs no member of the cluster, and must not keep its claim for as long as its node is away.
+            Kind::Pod => Some(Verb::ForceDelete.of(object)),
+            Kind::PersistentVolumeClaim if object.label(DATA) != NO_DATA => None,
+            Kind::PersistentVolumeClaim if !object.label(QUARANTINED_AT).is_empty() => {
+                Some(Verb::Label(DATA, QUARANTINED).of(object))
+            }
+            _ => self.remove(object),
+        }
+    }
+
+    fn of_proxies(&self, layout: Layout<'_>, heard: &Heard, now: Timestamp) -> Vec<Change> {
+        let mut all = Vec::from_iter(self.keep(self.budget(PROXY, 1)));
+        // Those of an earlier release go one at a time, while its members are restarted.
+        let mut may_end_one =
+            layout.status.refreshing && heard.proxies.as_ref().is_some_and(|serving| serving.len() == PROXIES);
+        for pod in (0..PROXIES).map(|number| self.proxy(number)) {
+            all.extend(self.certify(&pod, now));
+            all.extend(match self.found(&pod) {
+                None => Some(Verb::Create.of(&pod)),
+                // It has no data: where its node is gone, another takes its name.
+                Some(found) if found.is_terminating() => {
+                    (!heard.answering.contains(pod.name())).then(|| Verb::ForceDelete.of(found))
+                }
+                Some(found) => {
+                    let is_outdated = found.annotation(AGENT_IMAGE) != self.options.agent_image
+                        && (found.json["status"]["phase"] == "Pending" || std::mem::take(&mut may_end_one));
+                    (has_ended(found) || is_outdated).then(|| Verb::Delete.of(found))
+                }
+            });
+        }
+        all
+    }
+}
+
+/// Only a bound claim can grow, and none can shrink.
+fn grown(found: &Object, wanted: &Object) -> Option<Change> {
+    let size = |claim: &Object| claim.annotation(SIZE).parse::<u32>().unwrap_or_default();
+    let fields = json!({ "metadata": { "annotations": { SIZE: wanted.annotation(SIZE) } }, "spec": { "resources": wanted.json["spec"]["resources"] } });
+    (size(found) < size(wanted) && found.json["status"]["phase"] == "Bound").then(|| Verb::Patch(fields).of(found))
+}
+
+/// Changes the pod of a member that does not run: in place where that can be done, so that it keeps its node.
+fn updated(found: &Object, wanted: &Object, answers: bool) -> Option<Change> {
+    let differs = |annotation| found.annotation(annotation) != wanted.annotation(annotation);
+    if differs(AGENT_IMAGE) && (answers || found.json["status"]["phase"] == "Pending") {
+        return Some(Verb::Delete.of(found));
+    }
+    let image = wanted.annotation(IMAGE);
+    if differs(IMAGE) && !image.is_empty() {
+        let fields = json!({ "metadata": { "annotations": { IMAGE: image } }, "spec": { "containers": [{ "name": MEMBER, "image": image }] } });
+        return Some(Verb::Patch(fields).of(found));
+    }
+    let resources = &wanted.json["spec"]["containers"][0]["resources"];
+    let verb = match resources.get("limits") {
+        Some(_) if answers => Verb::Resize(resources.clone(), wanted.annotation(SIZE).to_owned()),
+        _ => Verb::Delete,
+    };
+    differs(SIZE).then(|| verb.of(found))
+}

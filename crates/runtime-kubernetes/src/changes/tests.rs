@@ -1,0 +1,143 @@
+#![allow(clippy::unwrap_used)]
+
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId, Status, instance::Spec, network::OnKubernetes, observed::ObservedMember,
+};
+
+use super::*;
+use crate::{
+    Options,
+    object::{MEMBER_DATA, Present},
+};
+
+const OLD: EtcdVersion = EtcdVersion::new(3, 5, 30);
+const NEW: EtcdVersion = EtcdVersion::new(3, 6, 5);
+const FIRST: &str = "etcd-abcd1234-0";
+
+struct World {
+    instance: Instance,
+    status: Status,
+    members: Vec<ObservedMember>,
+    present: Present,
+    now: Timestamp,
+}
+
+impl World {
+    /// Three members that run, with all their objects.
+    fn new() -> Self {
+        let (id, now) = (InstanceId::parse("etcd-abcd1234").unwrap(), Timestamp::UNIX_EPOCH);
+        let spec = Spec { size: 3, ..Spec::new(OLD) };
+        let record = |n: u8| {
+            MemberRecord::placed(
+                n.into(),
+                String::new(),
+                String::new(),
+                spec.run_config(0),
+                [([10, 0, 0, n], 2379).into(); 2],
+            )
+        };
+        let status = Status {
+            endpoint: Some(([10, 0, 1, 1], 2379).into()),
+            members: (0..3).map(record).collect(),
+            ..Status::default()
+        };
+        let members =
+            (0..3).map(|n| ObservedMember { process: Process::Running, ..ObservedMember::absent(n) }).collect();
+        let instance =
+            Instance { id, account: String::new(), region: String::new(), created_at: now, generation: 1, spec };
+        let mut world = Self { instance, status, members, present: Present::default(), now };
+        for _ in ["the anchor", "the rest"] {
+            for Change { mut object, .. } in world.changes() {
+                let validity = Validity { from: now, until: Timestamp::constant(100, 0) };
+                object.json["metadata"]["annotations"][VALIDITY] = json!(json!(validity).to_string());
+                world.present.insert(object);
+            }
+        }
+        assert_eq!(world.said(), [""; 0]);
+        world
+    }
+
+    fn changes(&self) -> Vec<Change> {
+        let options =
+            Options { images: [(OLD, "old".to_owned()), (NEW, "new".to_owned())].into(), ..Options::default() };
+        let on = OnKubernetes { namespace: "etcd".to_owned(), endpoint: EndpointKind::Service };
+        let layout = Layout { instance: &self.instance, status: &self.status, members: &self.members };
+        Manifests { options: &options, id: &self.instance.id, on: &on, present: &self.present }.changes(
+            layout,
+            &Heard::default(),
+            self.now,
+        )
+    }
+
+    fn said(&self) -> Vec<String> {
+        self.changes().iter().map(|change| change.to_string().replace("etcd-abcd1234-", "")).collect()
+    }
+
+    fn edit(&mut self, kind: Kind, name: &str, edit: impl FnOnce(&mut Value)) {
+        let mut object = self.present.get(kind, name).unwrap().clone();
+        edit(&mut object.json);
+        self.present.insert(object);
+    }
+}
+
+/// What becomes of the claim of a member that is no longer on record.
+fn claim_left_with(label: &str, value: &str) -> Option<Verb> {
+    let mut world = World::new();
+    world.status.members.remove(0);
+    world.edit(Kind::PersistentVolumeClaim, FIRST, |claim| claim["metadata"]["labels"][label] = json!(value));
+    world
+        .changes()
+        .into_iter()
+        .find(|change| change.object.kind == Kind::PersistentVolumeClaim)
+        .map(|change| change.verb)
+}
+
+#[test]
+fn only_a_claim_that_is_known_to_be_empty_is_deleted() {
+    assert_eq!(claim_left_with(DATA, NO_DATA), Some(Verb::Delete));
+    for value in [MEMBER_DATA, QUARANTINED, "", "edited"] {
+        assert_eq!(claim_left_with(DATA, value), None, "{value}");
+    }
+}
+
+#[test]
+fn a_claim_with_quarantined_data_is_quarantined_when_its_member_leaves() {
+    assert_eq!(claim_left_with(QUARANTINED_AT, "20260101T000000Z"), Some(Verb::Label(DATA, QUARANTINED)));
+}
+
+#[test]
+fn a_pod_gets_another_image_only_once_its_member_was_stopped() {
+    let mut world = World::new();
+    world.status.members[0].run.version = NEW;
+    assert_eq!(world.said(), [""; 0]);
+    world.members[0].process = Process::Absent;
+    assert_eq!(world.said(), ["patch Pod 0"]);
+}
+
+#[test]
+fn a_pod_that_terminates_on_a_lost_node_is_never_forced_while_its_claim_is_in_use() {
+    let mut world = World::new();
+    let deleted = |object: &mut Value| object["metadata"]["deletionTimestamp"] = json!("2026-01-01T00:00:00Z");
+    world.members[0].process = Process::Unknown;
+    world.edit(Kind::Pod, FIRST, deleted);
+    assert_eq!(world.said(), [""; 0]);
+    world.edit(Kind::PersistentVolumeClaim, FIRST, deleted);
+    assert_eq!(world.changes()[0].verb, Verb::ForceDelete);
+}
+
+#[test]
+fn a_member_begins_to_serve_before_another_stops_to() {
+    let mut world = World::new();
+    world.edit(Kind::Pod, FIRST, |pod| pod["metadata"]["labels"][SERVING] = json!("true"));
+    world.edit(Kind::ConfigMap, "etcd-abcd1234", |anchor| {
+        anchor["data"]["route"] = json!(r#"{"backends":["10.0.0.2:2379"]}"#);
+    });
+    assert_eq!(world.said(), ["label cetcd/serving=true Pod 2", "label cetcd/serving=false Pod 0"]);
+}
+
+#[test]
+fn certificates_of_agents_are_renewed_at_half_their_life_and_where_the_clock_went_back() {
+    for (second, renewed) in [(49, 0), (50, 3), (-1, 3)] {
+        assert_eq!(World { now: Timestamp::constant(second, 0), ..World::new() }.said().len(), renewed, "at {second}");
+    }
+}

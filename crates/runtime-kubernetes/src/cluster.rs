@@ -1,0 +1,158 @@
+//! Requests to the API server. A change is answered once the cache shows it.
+
+use std::{sync::Arc, time::Duration};
+
+use cetcd_core::InstanceId;
+use cetcd_runtime::Error;
+use kube::{
+    Api, Client, Config,
+    api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions},
+    config::{KubeConfigOptions, Kubeconfig},
+};
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Options,
+    cache::Cache,
+    failed,
+    object::{INSTANCE, Kind, Object},
+};
+
+/// How long the API server may take for an answer, and a watch for showing a change.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+pub struct Cluster {
+    client: Client,
+    pub cache: Arc<Cache>,
+}
+
+impl Cluster {
+    pub async fn open(options: &Options, stop: &CancellationToken) -> Result<Self, Error> {
+        let doing = "find the API server of Kubernetes (`kubernetes.kubeconfig` says how)";
+        let config = match &options.kubeconfig {
+            Some(path) => {
+                let file = Kubeconfig::read_from(path).map_err(|error| failed(doing, error))?;
+                Config::from_custom_kubeconfig(file, &KubeConfigOptions::default())
+                    .await
+                    .map_err(|error| failed(doing, error))?
+            }
+            None => Config::infer().await.map_err(|error| failed(doing, error))?,
+        };
+        let client = Client::try_from(config).map_err(|error| failed(doing, error))?;
+        let cluster = Self { client, cache: Cache::new(&options.namespaces) };
+        let all =
+            options.namespaces.iter().flat_map(|namespace| Kind::OF_INSTANCES.map(|kind| (namespace.clone(), kind)));
+        for (namespace, kind) in all.chain([(String::new(), Kind::Node)]) {
+            let follow = Arc::clone(&cluster.cache).follow(cluster.api(kind, &namespace), namespace, kind);
+            tokio::spawn(stop.clone().run_until_cancelled_owned(follow));
+        }
+        cluster.cache.until(TIMEOUT, || cluster.cache.is_listed()).await;
+        Ok(cluster)
+    }
+
+    fn api(&self, kind: Kind, namespace: &str) -> Api<DynamicObject> {
+        match kind {
+            Kind::Node => Api::all_with(self.client.clone(), &kind.resource()),
+            _ => Api::namespaced_with(self.client.clone(), namespace, &kind.resource()),
+        }
+    }
+
+    /// An object as the API server has it now.
+    pub async fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Option<Object>, Error> {
+        let found = ask(format!("read {kind:?} {namespace}/{name}"), self.api(kind, namespace).get_opt(name)).await?;
+        Ok(found.map(|found| Object::read(kind, found)))
+    }
+
+    /// The same of all with these labels.
+    pub async fn list(&self, kind: Kind, namespace: &str, labels: &str) -> Result<Vec<Object>, Error> {
+        let (api, selected) = (self.api(kind, namespace), ListParams::default().labels(labels));
+        let found = ask(format!("list each {kind:?} in {namespace}"), api.list(&selected)).await?;
+        Ok(found.into_iter().map(|found| Object::read(kind, found)).collect())
+    }
+
+    /// Fails where there is one of that name.
+    pub async fn create(&self, object: &Object) -> Result<Object, Error> {
+        let sent =
+            serde_json::from_value(object.json.clone()).map_err(|error| failed(doing("create", object), error))?;
+        self.write("create", object, self.api(object.kind, object.namespace()).create(&PostParams::default(), &sent))
+            .await
+    }
+
+    /// Server-side apply: its fields become as given, also where they were changed by hand.
+    pub async fn apply(&self, object: &Object) -> Result<Object, Error> {
+        let (api, ours) = (self.api(object.kind, object.namespace()), PatchParams::apply("cetcd").force());
+        self.write("apply", object, api.patch(object.name(), &ours, &Patch::Apply(&object.json))).await
+    }
+
+    /// Changes some fields of this very object, or of a subresource of it.
+    pub async fn patch(&self, object: &Object, subresource: Option<&str>, mut fields: Value) -> Result<Object, Error> {
+        fields["metadata"]["uid"] = json!(object.uid());
+        let (api, how) = (self.api(object.kind, object.namespace()), PatchParams::default());
+        // A pod's containers are merged by their names.
+        let patch = if object.kind == Kind::Pod { Patch::Strategic(&fields) } else { Patch::Merge(&fields) };
+        match subresource {
+            Some(part) => self.write("change", object, api.patch_subresource(part, object.name(), &how, &patch)).await,
+            None => self.write("change", object, api.patch(object.name(), &how, &patch)).await,
+        }
+    }
+
+    /// Sets labels, unless it has them.
+    pub async fn label(&self, object: &Object, labels: &[(&str, &str)]) -> Result<(), Error> {
+        if labels.iter().all(|(name, value)| object.label(name) == *value) {
+            return Ok(());
+        }
+        let labels: Value = labels.iter().copied().collect();
+        self.patch(object, None, json!({ "metadata": { "labels": labels } })).await.map(drop)
+    }
+
+    /// Deletes this very object; a claim only as it was seen. With `force` no kubelet is waited for.
+    pub async fn delete(&self, object: &Object, force: bool) -> Result<(), Error> {
+        let resource_version = (object.kind == Kind::PersistentVolumeClaim).then(|| object.version().to_string());
+        let preconditions = Some(Preconditions { uid: Some(object.uid().to_owned()), resource_version });
+        let how =
+            DeleteParams { preconditions, grace_period_seconds: force.then_some(0), ..DeleteParams::background() };
+        let deleted = async {
+            match self.api(object.kind, object.namespace()).delete(object.name(), &how).await {
+                Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
+                deleted => deleted.map(drop),
+            }
+        };
+        ask(doing("delete", object), deleted).await?;
+        self.until_seen(object, |seen| seen.is_none_or(|seen| seen.uid() != object.uid() || seen.is_terminating()))
+            .await;
+        Ok(())
+    }
+
+    async fn write(
+        &self,
+        verb: &str,
+        object: &Object,
+        request: impl Future<Output = kube::Result<DynamicObject>>,
+    ) -> Result<Object, Error> {
+        let written = Object::read(object.kind, ask(doing(verb, object), request).await?);
+        self.until_seen(&written, |seen| seen.is_some_and(|seen| seen.version() >= written.version())).await;
+        Ok(written)
+    }
+
+    async fn until_seen(&self, object: &Object, is_seen: impl Fn(Option<&Object>) -> bool) {
+        let Some(id) = InstanceId::parse(object.label(INSTANCE)) else { return };
+        let shows = || {
+            self.cache.of(object.namespace(), &id).is_ok_and(|present| is_seen(present.get(object.kind, object.name())))
+        };
+        self.cache.until(TIMEOUT, shows).await;
+    }
+}
+
+fn doing(verb: &str, object: &Object) -> String {
+    format!("{verb} {:?} {}/{}", object.kind, object.namespace(), object.name())
+}
+
+async fn ask<T>(doing: String, request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
+    match tokio::time::timeout(TIMEOUT, request).await {
+        Ok(Ok(answer)) => Ok(answer),
+        Ok(Err(kube::Error::Api(status))) => Err(failed(doing, status.message)),
+        Ok(Err(error)) => Err(failed(doing, format!("the API server does not answer: {error}"))),
+        Err(_) => Err(failed(doing, format!("the API server does not answer within {} s", TIMEOUT.as_secs()))),
+    }
+}

@@ -1,0 +1,206 @@
+//! The endpoint: a Service that selects the members that serve, or two proxies in front of them.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
+    sync::Arc,
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use cetcd_agent::Remote;
+use cetcd_core::{InstanceId, internet::PublicAddress, network::EndpointKind, observed::ObservedPublic};
+use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
+use futures::future::join_all;
+use serde_json::json;
+use tokio::{
+    net::TcpStream,
+    sync::broadcast,
+    time::{sleep, sleep_until, timeout},
+};
+
+use crate::{
+    failed,
+    manifests::{CLIENT_PORT, PROXY, name},
+    object::{Kind, Object, Present, Route, text},
+    runtime::Runtime,
+};
+
+/// How long a label takes to reach the rules of every node: kube-proxy writes them at most once a second.
+const PROPAGATION: Duration = Duration::from_millis(1500);
+/// How long an endpoint that opens is waited for.
+const OPEN_WITHIN: Duration = Duration::from_secs(10);
+const POLL_EVERY: Duration = Duration::from_millis(100);
+
+/// The address that a load balancer has given a Service. Where that is a name, the Service's own stands for it in the records.
+fn public_address(service: &Object) -> Option<PublicAddress> {
+    let ingress = service.json["status"]["loadBalancer"]["ingress"].get(0)?;
+    let address = text(&ingress["ip"]).parse().ok().or_else(|| service.cluster_ip())?;
+    Some(PublicAddress {
+        listen: SocketAddr::new(address, CLIENT_PORT),
+        name: ingress["hostname"].as_str().map(str::to_owned),
+        opened: false,
+    })
+}
+
+impl Runtime {
+    /// Does the same at every proxy that answers. One that does not gets no new connections.
+    async fn at_proxies<F: Future<Output = Result<(), Error>>>(
+        &self,
+        call: impl Fn(Arc<Remote>) -> F,
+    ) -> Result<(), Error> {
+        let agents: Vec<_> = self.present()?.pods(PROXY).filter_map(|pod| self.agent(pod.name()).ok()).collect();
+        join_all(agents.into_iter().map(call)).await.into_iter().collect()
+    }
+
+    /// What the proxies that answer say. Notes which of them new connections should go to.
+    async fn observe_proxies(&self, present: &Present) -> Vec<Option<EndpointView>> {
+        let pods: Vec<&Object> = present.pods(PROXY).collect();
+        let mut asked = Vec::new();
+        for pod in &pods {
+            asked.push(async { self.agent(pod.name()).ok()?.observe(&self.id).await.ok() });
+        }
+        let views = join_all(asked).await;
+        let serves = |view: &Option<Option<EndpointView>>| matches!(view, Some(Some(view)) if view.serving);
+        let serving = pods.iter().zip(&views).filter(|(pod, view)| serves(view) && !pod.is_terminating());
+        let serving: BTreeSet<String> = serving.map(|(pod, _)| pod.name().to_owned()).collect();
+        // Where none answers, it may be this control plane that is cut off.
+        self.memory().proxies = Some(serving).filter(|serving| !serving.is_empty());
+        views.into_iter().flatten().collect()
+    }
+
+    /// Records the route in the anchor, then brings labels and the load balancer in line.
+    async fn route(&self, route: Option<Route>) -> Result<(), Error> {
+        let mut present = self.present()?;
+        if present.route() != route {
+            let anchor = present
+                .anchor()
+                .ok_or_else(|| failed(format!("change the ConfigMap {}", self.id), "it is not there"))?;
+            let fields = json!({ "data": { "route": route.as_ref().map(|route| json!(route).to_string()) } });
+            let anchor = self.shared.cluster.patch(anchor, None, fields).await?;
+            present.insert(anchor);
+        }
+        self.observe_proxies(&present).await;
+        let manifests = self.manifests(&present);
+        let public = manifests.public(route.and_then(|route| route.public).as_ref());
+        let public = present.get(Kind::Service, public.name()).and_then(|_| manifests.keep(public));
+        for change in public.into_iter().chain(manifests.routing(&self.heard(&present))) {
+            self.make(&change).await?;
+        }
+        Ok(())
+    }
+
+    async fn until_propagated(&self) {
+        let routed_at = self.memory().routed_at;
+        if let Some(at) = routed_at {
+            sleep_until(at + PROPAGATION).await;
+        }
+    }
+}
+
+#[async_trait]
+impl Endpoints for Runtime {
+    async fn place(&self, _: &str, _: &BTreeSet<SocketAddr>) -> Result<Placement, Error> {
+        self.place_service(|manifests| manifests.endpoint(None)).await
+    }
+
+    async fn place_public(&self, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+        let service = self.shared.cluster.apply(&self.manifests(&self.present()?).public(None)).await?;
+        let command = format!("kubectl -n {} describe service {}", service.namespace(), service.name());
+        public_address(&service).ok_or_else(|| Error::NoPublicAddress {
+            reason: format!("no load balancer has given one yet; see `{command}`"),
+        })
+    }
+
+    async fn ensure(&self, spec: &EndpointSpec) -> Result<(), Error> {
+        let opens = self.present()?.route().is_none() && !spec.backends.is_empty();
+        let any: IpAddr =
+            if spec.listen.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+        let in_pod = &EndpointSpec { listen: (any, CLIENT_PORT).into(), public: None, ..spec.clone() };
+        self.at_proxies(|proxy| async move { proxy.ensure(in_pod).await }).await?;
+        if self.on.endpoint == EndpointKind::Proxy {
+            self.agent(&name(&self.id, "proxy-0")).or_else(|_| self.agent(&name(&self.id, "proxy-1")))?;
+        }
+        self.route(Some(Route { backends: spec.backends.clone(), public: spec.public.clone() })).await?;
+        if spec.backends.is_empty() {
+            self.until_propagated().await;
+        }
+        let accepts = async {
+            while opens && !matches!(timeout(PROPAGATION, TcpStream::connect(spec.listen)).await, Ok(Ok(_))) {
+                sleep(POLL_EVERY).await;
+            }
+        };
+        let what = format!("the Service {} did not accept connections", self.id);
+        timeout(OPEN_WITHIN, accepts).await.map_err(|_| Error::Timeout { what, seconds: OPEN_WITHIN.as_secs() })
+    }
+
+    async fn pause(&self, id: &InstanceId, longest: Duration, leaving: Option<SocketAddr>) -> Result<(), Error> {
+        if self.on.endpoint == EndpointKind::Proxy {
+            return self.at_proxies(|proxy| async move { proxy.pause(id, longest, leaving).await }).await;
+        }
+        // Clients of a member that ends connect again at once, and must not be sent back to it.
+        self.until_propagated().await;
+        Err(failed("pause clients", "a Service cannot; `endpoint = \"proxy\"` can"))
+    }
+
+    async fn resume(&self, id: &InstanceId) -> Result<(), Error> {
+        self.at_proxies(|proxy| async move { proxy.resume(id).await }).await
+    }
+
+    async fn end_connections(&self, id: &InstanceId, revocations: u64) -> Result<(), Error> {
+        self.at_proxies(|proxy| async move { proxy.end_connections(id, revocations).await }).await
+    }
+
+    async fn remove(&self, id: &InstanceId) -> Result<(), Error> {
+        self.at_proxies(|proxy| async move { proxy.remove(id).await }).await?;
+        self.route(None).await?;
+        self.until_propagated().await;
+        Ok(())
+    }
+
+    async fn observe(&self, id: &InstanceId) -> Result<Option<EndpointView>, Error> {
+        let present = self.present()?;
+        let Some(route) = present.route() else { return Ok(None) };
+        let proxies = self.observe_proxies(&present).await;
+        let address = present.get(Kind::Service, id.as_str()).and_then(Object::cluster_ip);
+        let no_proxy = self.on.endpoint == EndpointKind::Proxy && self.memory().proxies.is_none();
+        let trouble = match address {
+            None => Some(format!("the Service {id} is not there")),
+            Some(_) => no_proxy.then(|| {
+                format!("no proxy serves; see `kubectl -n {} get pods -l cetcd/instance={id}`", self.on.namespace)
+            }),
+        };
+        // One proxy that differs is enough for the route to be given again.
+        let mut of_proxies =
+            proxies.iter().map(|view| view.as_ref().map(|view| view.backends.clone()).unwrap_or_default());
+        let public = route.public.map(|route| {
+            let given = present.get(Kind::Service, &name(id, "public")).and_then(public_address);
+            let serving = given.is_some_and(|given| given.listen == route.listen);
+            let error = (!serving).then(|| {
+                format!("the load balancer no longer has {}; close the public address and open it again", route.listen)
+            });
+            ObservedPublic { route, serving, error }
+        });
+        let views = || proxies.iter().flatten();
+        Ok(Some(EndpointView {
+            listen: (address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), CLIENT_PORT).into(),
+            serving: trouble.is_none(),
+            trouble,
+            crowded: views().find_map(|view| view.crowded),
+            backends: of_proxies.find(|backends| *backends != route.backends).unwrap_or(route.backends),
+            draining: views().flat_map(|view| view.draining.clone()).collect(),
+            public,
+            revocations: views().filter_map(|view| view.revocations).min(),
+            denied: 0,
+        }))
+    }
+
+    /// A Service counts nothing.
+    fn traffic(&self) -> BTreeMap<InstanceId, Traffic> {
+        BTreeMap::new()
+    }
+
+    fn changes(&self) -> broadcast::Receiver<InstanceId> {
+        self.shared.agents.changes.subscribe()
+    }
+}

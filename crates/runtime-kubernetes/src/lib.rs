@@ -1,0 +1,112 @@
+//! Members as pods of Kubernetes, and the custom resource `EtcdInstance`.
+//!
+//! ```text
+//! ConfigMap etcd-abcd1234            the anchor: holds the route, and owns all but the claims
+//! Service etcd-abcd1234              the endpoint: selects the pods with cetcd/serving=true
+//! Service etcd-abcd1234-public       a load balancer, while the instance is open to the public
+//! Pod, claim, Service, Secret …-3    member 3: an agent in the unmodified image of etcd
+//! Pod, Secret …-proxy-0 and -1       with `endpoint = "proxy"`
+//! Pod, Secret …-test, …-pull         for a restore test, and to see that an image runs
+//! ```
+//!
+//! Kubernetes runs agents, and agents run members: what a pod's status says is evidence for people, and decides nothing.
+//! `manifests` says what the objects should be and `changes` what follows from the difference; both are pure.
+
+mod agents;
+mod cache;
+mod changes;
+mod cluster;
+mod endpoints;
+mod manifests;
+mod members;
+mod object;
+pub mod resource;
+mod runtime;
+mod software;
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
+    sync::Arc,
+};
+
+use cetcd_core::{Clock, EtcdVersion, Instance, InstanceId, epoch::Leadership, network::Networks};
+use cetcd_pki::Authority;
+use cetcd_runtime::{Error, Orchestrated, Orchestrator};
+use tokio::sync::broadcast;
+use tokio_util::sync::CancellationToken;
+
+use self::{agents::Agents, cluster::Cluster, runtime::Runtime};
+
+/// How instances are run on Kubernetes.
+#[derive(Debug, Clone, Default)]
+pub struct Options {
+    /// How the API server is reached; by the pod's service account, or as `kubectl` does, where absent.
+    pub kubeconfig: Option<PathBuf>,
+    /// The image with a static `/usr/bin/cetcd`.
+    pub agent_image: String,
+    /// The image of each version, with `etcd` on its PATH.
+    pub images: BTreeMap<EtcdVersion, String>,
+    /// Storage classes and zones.
+    pub networks: Networks,
+    /// The namespaces that instances are in.
+    pub namespaces: BTreeSet<String>,
+    /// The only namespace that may reach agents; any address where absent, for a control plane outside the cluster.
+    pub control_namespace: Option<String>,
+    /// The namespace that may read the metrics of members.
+    pub metrics_namespace: Option<String>,
+    /// Only pods with the label `client.cetcd/{instance}=true` may connect to an instance that is not public.
+    pub labelled_clients: bool,
+}
+
+/// One cluster of Kubernetes. Clones are the same.
+#[derive(Clone)]
+pub struct Kubernetes(Arc<Shared>);
+
+struct Shared {
+    options: Options,
+    cluster: Cluster,
+    agents: Agents,
+    clock: Arc<dyn Clock>,
+}
+
+impl Kubernetes {
+    /// Follows the objects of all instances until `stop`. `authority` issues for agents and for nothing else. An API server
+    /// that does not answer is no error: instances cannot be observed until it does.
+    pub async fn open(
+        options: Options,
+        authority: Authority,
+        leadership: Arc<dyn Leadership>,
+        clock: Arc<dyn Clock>,
+        stop: &CancellationToken,
+    ) -> Result<Self, Error> {
+        let cluster = Cluster::open(&options, stop).await?;
+        let agents = Agents::new(authority, leadership, clock.now())?;
+        Ok(Self(Arc::new(Shared { options, cluster, agents, clock })))
+    }
+}
+
+impl Orchestrator for Kubernetes {
+    fn runtime(&self, instance: &Instance) -> Option<Orchestrated> {
+        let on = instance.spec.kubernetes.clone().filter(|on| self.0.options.namespaces.contains(&on.namespace))?;
+        let runtime = Arc::new(Runtime::new(Arc::clone(&self.0), instance.id.clone(), on));
+        Some(Orchestrated {
+            members: Arc::clone(&runtime) as _,
+            endpoints: Arc::clone(&runtime) as _,
+            software: Arc::clone(&runtime) as _,
+            objects: runtime,
+        })
+    }
+
+    fn changes(&self) -> Vec<broadcast::Receiver<InstanceId>> {
+        vec![self.0.cluster.cache.changes.subscribe(), self.0.agents.changes.subscribe()]
+    }
+}
+
+fn failed(doing: impl Into<String>, reason: impl ToString) -> Error {
+    Error::Orchestrator { doing: doing.into(), reason: reason.to_string() }
+}
+
+fn lock<T>(mutex: &std::sync::Mutex<T>) -> std::sync::MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+}

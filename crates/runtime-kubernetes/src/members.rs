@@ -1,0 +1,232 @@
+//! Members: the agent of each does the work, and its claim says whether there may be data while the agent cannot.
+
+use std::{collections::BTreeSet, net::SocketAddr, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use cetcd_agent::Remote;
+use cetcd_core::{
+    InstanceId,
+    disk::Disk,
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    observed::MemberData,
+    presence::Doubt,
+    quarantine::QuarantineFolder,
+};
+use cetcd_runtime::{Error, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
+use futures::future::join_all;
+use jiff::Timestamp;
+use tokio::sync::broadcast;
+
+use crate::{
+    manifests::{MEMBER, name},
+    object::{
+        AGENT_IMAGE, DATA, INSTANCE, Kind, MEMBER_DATA, NO_DATA, Object, Present, QUARANTINED, QUARANTINED_AT, items,
+        text,
+    },
+    runtime::Runtime,
+};
+
+/// How long a start waits for the member's pod. Nothing else is done for the instance meanwhile.
+const POD_WITHIN: Duration = Duration::from_secs(8);
+/// The same in a restore, where no client is served anyway.
+const RESTORED_POD_WITHIN: Duration = Duration::from_secs(30);
+
+/// What a quarantined claim is listed as.
+fn quarantined_name(claim: &Object) -> Option<String> {
+    (claim.label(DATA) == QUARANTINED && !claim.is_terminating())
+        .then(|| format!("{}-claim-{}", claim.label(QUARANTINED_AT), claim.name()))
+}
+
+/// Why a pod does not have the resources that it was given.
+fn not_resized(pod: &Object) -> Option<String> {
+    let pending =
+        items(&pod.json["status"]["conditions"]).iter().find(|condition| condition["type"] == "PodResizePending")?;
+    Some(format!("its pod cannot be resized: {}", text(&pending["message"])))
+}
+
+impl Runtime {
+    fn member(&self, ordinal: u32) -> Result<Arc<Remote>, Error> {
+        self.agent(&name(&self.id, ordinal))
+    }
+
+    /// The agents of all members; an error where one cannot be reached.
+    fn all_members(&self) -> Result<Vec<Arc<Remote>>, Error> {
+        self.present()?.pods(MEMBER).map(|pod| self.agent(pod.name())).collect()
+    }
+
+    async fn observe_one(&self, present: &Present, ordinal: u32) -> MembersView {
+        let name = name(&self.id, ordinal);
+        let claim = present.get(Kind::PersistentVolumeClaim, &name);
+        let nothing = || MembersView {
+            quarantine: QuarantineFolder { names: Some(Vec::new()), ..QuarantineFolder::default() },
+            ..MembersView::default()
+        };
+        if claim.is_some_and(|claim| claim.label(DATA) == QUARANTINED) {
+            return nothing();
+        }
+        let error = match async { self.agent(&name)?.observe(&self.id).await }.await {
+            Ok(mut view) => {
+                self.memory().unreachable.remove(&ordinal);
+                for (member, pod) in view.members.iter_mut().zip(present.get(Kind::Pod, &name)) {
+                    member.outdated |= pod.annotation(AGENT_IMAGE) != self.shared.options.agent_image;
+                    member.unlimited = not_resized(pod);
+                }
+                return view;
+            }
+            Err(error) => error.to_string(),
+        };
+        // That there is no data is not taken from a cache.
+        if !claim.is_some_and(Object::may_hold_member)
+            && let Ok(claim) = self.shared.cluster.get(Kind::PersistentVolumeClaim, &self.on.namespace, &name).await
+            && !claim.as_ref().is_some_and(Object::may_hold_member)
+        {
+            self.memory().unreachable.remove(&ordinal);
+            return if claim.is_some_and(|claim| !claim.label(QUARANTINED_AT).is_empty()) {
+                MembersView::default()
+            } else {
+                nothing()
+            };
+        }
+        let now = Timestamp::from_second(self.shared.clock.now().as_second()).unwrap_or_default();
+        // A clock that was set back must not put its replacement off.
+        let since =
+            *self.memory().unreachable.entry(ordinal).and_modify(|since| *since = now.min(*since)).or_insert(now);
+        MembersView {
+            members: vec![MemberView::unknown(ordinal, Doubt::Unobserved { since, error })],
+            ..MembersView::default()
+        }
+    }
+
+    async fn make_data_of(&self, from: &PlainSnapshot, new: &NewData) -> Result<(), Error> {
+        let agent = self.agent_with(&name(&self.id, new.ordinal), &from.version, RESTORED_POD_WITHIN).await?;
+        self.mark(new.ordinal, &[(DATA, MEMBER_DATA)]).await?;
+        agent.send_data(&self.id, from, std::slice::from_ref(new)).await
+    }
+}
+
+#[async_trait]
+impl Members for Runtime {
+    async fn place(&self, _: &InstanceId, ordinal: u32, _: &str, _: &BTreeSet<SocketAddr>) -> Result<Placement, Error> {
+        self.place_service(|manifests| manifests.member_service(ordinal, None)).await
+    }
+
+    async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error> {
+        let agent = self.agent_with(&name(&self.id, spec.ordinal), &spec.run.version, POD_WITHIN).await?;
+        self.mark(spec.ordinal, &[(DATA, MEMBER_DATA)]).await?;
+        agent.ensure(spec).await
+    }
+
+    async fn put_certificates(
+        &self,
+        id: &InstanceId,
+        ordinal: u32,
+        certificates: &MemberCertificates,
+    ) -> Result<(), Error> {
+        self.member(ordinal)?.put_certificates(id, ordinal, certificates).await
+    }
+
+    async fn stop(&self, id: &InstanceId, ordinal: u32, stop: Stop) -> Result<(), Error> {
+        match self.member(ordinal) {
+            Ok(agent) => agent.stop(id, ordinal, stop).await,
+            // A member whose pod never ran has no process.
+            Err(_) if self.observe_one(&self.present()?, ordinal).await.members.is_empty() => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    async fn remove(&self, id: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        self.member(ordinal)?.remove(id, ordinal).await?;
+        self.mark(ordinal, &[(DATA, NO_DATA)]).await
+    }
+
+    async fn examine(&self, id: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {
+        self.member(ordinal)?.examine(id, ordinal).await
+    }
+
+    async fn log(&self, id: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
+        self.member(ordinal)?.log(id, ordinal, range).await
+    }
+
+    async fn quarantine(&self, id: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {
+        let agent = self.member(ordinal)?;
+        self.mark(ordinal, &[(QUARANTINED_AT, label)]).await?;
+        agent.quarantine(id, ordinal, label).await
+    }
+
+    async fn drop_quarantined(&self, id: &InstanceId, name: &str) -> Result<(), Error> {
+        let present = self.present()?;
+        let claim =
+            present.all(Kind::PersistentVolumeClaim).find(|claim| quarantined_name(claim).as_deref() == Some(name));
+        if let Some(claim) = claim {
+            return self.shared.cluster.delete(claim, false).await;
+        }
+        for agent in self.all_members()? {
+            agent.drop_quarantined(id, name).await?;
+        }
+        Ok(())
+    }
+
+    async fn make_data(&self, _: &InstanceId, from: &PlainSnapshot, members: &[NewData]) -> Result<(), Error> {
+        let made = join_all(members.iter().map(|new| self.make_data_of(from, new))).await;
+        from.use_up().await;
+        made.into_iter().collect()
+    }
+
+    async fn swap_data(&self, id: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error> {
+        self.member(ordinal)?.swap_data(id, ordinal, token).await
+    }
+
+    async fn drop_replaced(&self, id: &InstanceId) -> Result<(), Error> {
+        for agent in self.all_members()? {
+            agent.drop_replaced(id).await?;
+        }
+        Ok(())
+    }
+
+    async fn observe(&self, _: &InstanceId) -> Result<MembersView, Error> {
+        let present = self.present()?;
+        let ordinals: BTreeSet<u32> = present.0.values().filter_map(|object| object.ordinal()).collect();
+        let views = join_all(ordinals.iter().map(|ordinal| self.observe_one(&present, *ordinal))).await;
+        let on_volumes: Option<Vec<_>> = views.iter().map(|view| view.quarantine.names.clone()).collect();
+        let claims = present.all(Kind::PersistentVolumeClaim).filter_map(quarantined_name);
+        let quarantine = QuarantineFolder {
+            folder: views.iter().map(|view| view.quarantine.folder.clone()).max().unwrap_or_default(),
+            names: on_volumes.map(|names| names.into_iter().flatten().chain(claims).collect()),
+            room: views.iter().filter_map(|view| view.quarantine.room).min_by_key(|room| room.free),
+        };
+        let unlisted = views.iter().find_map(|view| view.unlisted.clone());
+        let mut members: Vec<MemberView> = views.into_iter().flat_map(|view| view.members).collect();
+        // A removal that was cut off before the claim was labelled is not done.
+        let marked =
+            present.all(Kind::PersistentVolumeClaim).filter(|claim| claim.may_hold_member() && unlisted.is_none());
+        let emptied: Vec<u32> = marked
+            .filter_map(Object::ordinal)
+            .filter(|ordinal| members.iter().all(|m| m.ordinal != *ordinal))
+            .collect();
+        members.extend(emptied.into_iter().map(MemberView::empty));
+        members.sort_by_key(|member| member.ordinal);
+        Ok(MembersView { members, unlisted, quarantine })
+    }
+
+    async fn forget(&self, id: &InstanceId) -> Result<(), Error> {
+        let cluster = &self.shared.cluster;
+        for kind in Kind::OF_INSTANCES.into_iter().rev() {
+            for object in cluster
+                .list(kind, &self.on.namespace, &format!("{INSTANCE}={id},app.kubernetes.io/managed-by=cetcd"))
+                .await?
+            {
+                cluster.delete(&object, kind == Kind::Pod).await?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Each member has a volume of its own, whose room is a part of its observation.
+    async fn disks(&self) -> Result<Vec<Disk>, Error> {
+        Ok(Vec::new())
+    }
+
+    fn changes(&self) -> broadcast::Receiver<InstanceId> {
+        self.shared.agents.changes.subscribe()
+    }
+}

@@ -1,0 +1,219 @@
+//! The runtime of one instance: its objects, and the way to the agents in its pods.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::IpAddr,
+    sync::{Arc, Mutex, MutexGuard},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use cetcd_agent::Remote;
+use cetcd_core::{EtcdVersion, InstanceId, network::OnKubernetes, observed::Drift};
+use cetcd_runtime::{Error, Layout, Objects, Placement, Software};
+use jiff::Timestamp;
+use serde_json::json;
+use tokio::time::{Instant, sleep};
+
+use crate::{
+    Shared,
+    changes::{Change, Heard, Verb},
+    failed, lock,
+    manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
+    object::{DATA, Kind, Object, Present, QUARANTINED, QUARANTINED_AT, text},
+};
+
+/// Before the same change is made again.
+const AGAIN: Duration = Duration::from_secs(3);
+/// Between two questions to a pod that starts.
+const POLL_EVERY: Duration = Duration::from_millis(100);
+
+pub struct Runtime {
+    pub shared: Arc<Shared>,
+    pub id: InstanceId,
+    pub on: OnKubernetes,
+    memory: Mutex<Memory>,
+}
+
+/// What a new leader does without, at the cost of some time.
+#[derive(Default)]
+pub struct Memory {
+    /// By the name of their pod.
+    agents: BTreeMap<String, (IpAddr, Arc<Remote>)>,
+    /// When each change was last made, and what became of it.
+    tried: BTreeMap<String, (Instant, Option<Error>)>,
+    /// Since when members cannot be reached.
+    pub unreachable: BTreeMap<u32, Timestamp>,
+    /// The versions that were seen to run.
+    pub versions: BTreeSet<EtcdVersion>,
+    /// [`Heard::proxies`].
+    pub proxies: Option<BTreeSet<String>>,
+    /// When a label of the route was last changed.
+    pub routed_at: Option<Instant>,
+}
+
+impl Runtime {
+    pub fn new(shared: Arc<Shared>, id: InstanceId, on: OnKubernetes) -> Self {
+        Self { shared, id, on, memory: Mutex::default() }
+    }
+
+    pub fn memory(&self) -> MutexGuard<'_, Memory> {
+        lock(&self.memory)
+    }
+
+    pub fn present(&self) -> Result<Present, Error> {
+        self.shared.cluster.cache.of(&self.on.namespace, &self.id)
+    }
+
+    pub fn manifests<'a>(&'a self, present: &'a Present) -> Manifests<'a> {
+        Manifests { options: &self.shared.options, id: &self.id, on: &self.on, present }
+    }
+
+    /// The agent in a pod, while its heartbeat comes.
+    pub fn agent(&self, pod: &str) -> Result<Arc<Remote>, Error> {
+        let (present, doing) = (self.present()?, format!("reach {pod}"));
+        let address_of =
+            |name: &str| text(&present.get(Kind::Pod, name)?.json["status"]["podIP"]).parse::<IpAddr>().ok();
+        let mut memory = self.memory();
+        memory.agents.retain(|name, (address, _)| address_of(name) == Some(*address));
+        let Some(found) = present.get(Kind::Pod, pod) else {
+            let refusal = memory.tried.values().find_map(|(_, error)| error.clone());
+            return Err(refusal.unwrap_or_else(|| failed(doing, "it has no pod")));
+        };
+        let address = address_of(pod).ok_or_else(|| failed(&doing, found.story()))?;
+        let agent = match memory.agents.get(pod) {
+            Some((_, agent)) => Arc::clone(agent),
+            None => self.shared.agents.connect(found, address)?,
+        };
+        memory.agents.insert(pod.to_owned(), (address, Arc::clone(&agent)));
+        agent.require_heartbeat().map_err(|error| failed(doing, format!("{error}; {}", found.story())))?;
+        Ok(agent)
+    }
+
+    /// The same once the pod runs the image of `version`.
+    pub async fn agent_with(&self, pod: &str, version: &EtcdVersion, longest: Duration) -> Result<Arc<Remote>, Error> {
+        let began = Instant::now();
+        loop {
+            let found = async {
+                let agent = self.agent(pod)?;
+                let lacks = || {
+                    failed(format!("use {pod}"), format!("its image has no etcd {version}; see `kubernetes.images`"))
+                };
+                if agent.has(version).await? { Ok(agent) } else { Err(lacks()) }
+            };
+            let found = found.await;
+            // Only a later action makes a pod.
+            let may_come = self.present()?.get(Kind::Pod, pod).is_some_and(|pod| !pod.is_terminating());
+            if found.is_ok() || !may_come || began.elapsed() >= longest {
+                return found;
+            }
+            sleep(POLL_EVERY).await;
+        }
+    }
+
+    pub fn heard(&self, present: &Present) -> Heard {
+        let answering =
+            present.all(Kind::Pod).map(Object::name).filter(|pod| self.agent(pod).is_ok()).map(str::to_owned).collect();
+        Heard { answering, proxies: self.memory().proxies.clone() }
+    }
+
+    /// Makes a Service, and the anchor before it. Kubernetes gives the address.
+    pub async fn place_service(&self, service: impl Fn(Manifests<'_>) -> Object) -> Result<Placement, Error> {
+        let mut present = self.present()?;
+        if present.anchor().is_none() {
+            let anchor = self.manifests(&present).anchor();
+            present.insert(self.shared.cluster.apply(&anchor).await?);
+        }
+        let service = self.shared.cluster.apply(&service(self.manifests(&present))).await?;
+        let address = service
+            .cluster_ip()
+            .ok_or_else(|| failed(format!("use the Service {}", service.name()), "it has no address"))?;
+        Ok(Placement { client: (address, CLIENT_PORT).into(), peer: (address, PEER_PORT).into() })
+    }
+
+    /// Labels the claim of a member.
+    pub async fn mark(&self, ordinal: u32, labels: &[(&str, &str)]) -> Result<(), Error> {
+        let (present, name) = (self.present()?, name(&self.id, ordinal));
+        let claim = present
+            .get(Kind::PersistentVolumeClaim, &name)
+            .ok_or_else(|| failed(format!("label the claim {name}"), "it is not there"))?;
+        // The first time counts: what was quarantined in a recovery is kept until a person removes it.
+        let is_news = |(label, _): &(&str, &str)| *label != QUARANTINED_AT || claim.label(label).is_empty();
+        let labels: Vec<_> = labels.iter().copied().filter(is_news).collect();
+        self.shared.cluster.label(claim, &labels).await
+    }
+
+    pub async fn make(&self, change: &Change) -> Result<(), Error> {
+        let (cluster, object) = (&self.shared.cluster, &change.object);
+        match &change.verb {
+            Verb::Create => cluster.create(object).await.map(drop),
+            Verb::Apply => cluster.apply(object).await.map(drop),
+            Verb::Issue => cluster.apply(&self.shared.agents.issue(object, self.shared.clock.now())?).await.map(drop),
+            Verb::Label(label, value) => {
+                self.memory().routed_at = Some(Instant::now());
+                cluster.label(object, &[(label, value)]).await
+            }
+            Verb::Patch(fields) => cluster.patch(object, None, fields.clone()).await.map(drop),
+            Verb::Resize(resources, size) => {
+                let fields = json!({ "spec": { "containers": [{ "name": MEMBER, "resources": resources }] } });
+                if let Err(error) = cluster.patch(object, Some("resize"), fields).await {
+                    tracing::info!(instance = %self.id, %error, "the pod is made again with its new resources");
+                    return cluster.delete(object, false).await;
+                }
+                cluster.patch(object, None, json!({ "metadata": { "annotations": { SIZE: size } } })).await.map(drop)
+            }
+            Verb::Delete => cluster.delete(object, false).await,
+            Verb::ForceDelete => cluster.delete(object, true).await,
+        }
+    }
+
+    fn changes_for(&self, layout: Layout<'_>) -> Result<Vec<Change>, Error> {
+        let present = self.present()?;
+        Ok(self.manifests(&present).changes(layout, &self.heard(&present), self.shared.clock.now()))
+    }
+}
+
+impl Memory {
+    fn is_due(&self, change: &str) -> bool {
+        self.tried.get(change).is_none_or(|(at, _)| at.elapsed() >= AGAIN)
+    }
+}
+
+#[async_trait]
+impl Objects for Runtime {
+    fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
+        let changes: Vec<String> = self.changes_for(layout).ok()?.iter().map(Change::to_string).collect();
+        let mut memory = self.memory();
+        memory.tried.retain(|change, _| changes.contains(change));
+        let refusal = memory.tried.values().find_map(|(_, error)| error.as_ref());
+        let objects = refusal.map_or_else(|| changes.join(", "), Error::to_string);
+        (!changes.is_empty()).then(|| Drift { objects, is_due: changes.iter().any(|change| memory.is_due(change)) })
+    }
+
+    fn draining(&self) -> Vec<u32> {
+        let present = self.present().unwrap_or_default();
+        present
+            .pods(MEMBER)
+            .filter(|pod| self.shared.cluster.cache.is_drained(pod))
+            .filter_map(Object::ordinal)
+            .collect()
+    }
+
+    async fn apply(&self, layout: Layout<'_>) -> Result<(), Error> {
+        let mut outcomes = Vec::new();
+        // One that is refused keeps no other from being made.
+        for change in self.changes_for(layout)? {
+            if self.memory().is_due(&change.to_string()) {
+                outcomes.push((change.to_string(), self.make(&change).await.err()));
+            }
+        }
+        let failure = outcomes.iter().find_map(|(_, error)| error.clone());
+        // From the end of all: with a slow API server the first would be due again by now, and nothing else would be done.
+        self.memory().tried.extend(outcomes.into_iter().map(|(change, error)| (change, (Instant::now(), error))));
+        failure.map_or(Ok(()), Err)
+    }
+
+    async fn abandon(&self, ordinal: u32, label: &str) -> Result<(), Error> {
+        self.mark(ordinal, &[(DATA, QUARANTINED), (QUARANTINED_AT, label)]).await
+    }
+}

@@ -1,0 +1,112 @@
+//! Versions of etcd are images. One counts as there once a pod has run it: no member is stopped for an image that cannot be
+//! pulled.
+
+use std::{path::Path, sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use cetcd_agent::Remote;
+use cetcd_core::{
+    EtcdVersion,
+    backup::{RestoreFindings, RestoreTest},
+};
+use cetcd_runtime::{Error, Software};
+
+use crate::{
+    Shared,
+    manifests::{MEMBER, name},
+    object::{AGENT_IMAGE, IMAGE, Kind, Object},
+    runtime::Runtime,
+};
+
+/// How long one action waits for an image. Its pull goes on.
+const PULL_WITHIN: Duration = Duration::from_secs(10);
+/// The same for a restore test, which keeps nothing else waiting.
+const TEST_WITHIN: Duration = Duration::from_secs(180);
+
+/// Deletes a pod when it is dropped.
+struct Job(Arc<Shared>, Object);
+
+impl Drop for Job {
+    fn drop(&mut self) {
+        let (shared, pod) = (Arc::clone(&self.0), self.1.clone());
+        tokio::spawn(async move {
+            if let Err(error) = shared.cluster.delete(&pod, true).await {
+                tracing::warn!("{error}; it ends by itself within an hour");
+            }
+        });
+    }
+}
+
+impl Runtime {
+    fn image(&self, version: &EtcdVersion) -> Result<&String, Error> {
+        let reason = format!("there is no image of etcd {version}: name one in `kubernetes.images`");
+        self.shared.options.images.get(version).ok_or(Error::Software { reason, retryable: false })
+    }
+
+    /// A new pod with the image of `version`; where `may_reuse`, the one from an earlier try.
+    async fn job(&self, purpose: &str, version: &EtcdVersion, may_reuse: bool) -> Result<Object, Error> {
+        let (present, image) = (self.present()?, self.image(version)?);
+        let manifests = self.manifests(&present);
+        let pod = manifests.job(purpose, image);
+        if let Some(issue) = manifests.certify(&pod, self.shared.clock.now()) {
+            self.make(&issue).await?;
+        }
+        if let Some(found) = present.get(Kind::Pod, pod.name()) {
+            let is_same = [IMAGE, AGENT_IMAGE].iter().all(|image| found.annotation(image) == pod.annotation(image));
+            if may_reuse && is_same && !found.is_terminating() && found.json["status"]["phase"] != "Failed" {
+                return Ok(found.clone());
+            }
+            self.shared.cluster.delete(found, true).await?;
+        }
+        self.shared.cluster.create(&pod).await
+    }
+
+    fn any_member(&self) -> Result<Arc<Remote>, Error> {
+        self.present()?
+            .pods(MEMBER)
+            .find_map(|pod| self.agent(pod.name()).ok())
+            .ok_or_else(|| crate::failed("reach any member", "no agent answers"))
+    }
+}
+
+#[async_trait]
+impl Software for Runtime {
+    async fn has(&self, version: &EtcdVersion) -> Result<bool, Error> {
+        let present = self.present()?;
+        let pods: Vec<&Object> = present.pods(MEMBER).collect();
+        for pod in pods {
+            let is_known = self.memory().versions.contains(version);
+            if !is_known && self.agent_with(pod.name(), version, Duration::ZERO).await.is_ok() {
+                self.memory().versions.insert(version.clone());
+            }
+        }
+        Ok(self.memory().versions.contains(version))
+    }
+
+    async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error> {
+        if self.has(version).await? {
+            return Ok(());
+        }
+        let (present, image) = (self.present()?, self.image(version)?);
+        // The pods of a new instance pull it anyway.
+        let pulls = present.pods(MEMBER).find(|pod| pod.annotation(IMAGE) == image);
+        if let Some(pod) = pulls {
+            self.agent_with(pod.name(), version, PULL_WITHIN).await?;
+        } else {
+            let pod = self.job("pull", version, true).await?;
+            self.agent_with(pod.name(), version, PULL_WITHIN).await?;
+            self.shared.cluster.delete(&pod, true).await?;
+        }
+        self.memory().versions.insert(version.clone());
+        Ok(())
+    }
+
+    async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
+        self.any_member()?.raises_revisions(version).await
+    }
+
+    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
+        let _job = Job(Arc::clone(&self.shared), self.job("test", &test.version, false).await?);
+        self.agent_with(&name(&self.id, "test"), &test.version, TEST_WITHIN).await?.test_restore(file, test).await
+    }
+}

@@ -1,0 +1,70 @@
+//! Members on nodes of their own, which the control plane may not reach.
+
+use async_trait::async_trait;
+use cetcd_core::{InstanceId, observed::Drift};
+use cetcd_runtime::{Error, Layout, Objects};
+
+use crate::{Sim, fakes::refused, sim::State};
+
+/// The objects of one instance: always as they should be.
+pub(crate) struct SimObjects(pub Sim, pub InstanceId);
+
+#[async_trait]
+impl Objects for SimObjects {
+    fn drift(&self, _: Layout<'_>) -> Option<Drift> {
+        None
+    }
+
+    fn draining(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
+    async fn apply(&self, _: Layout<'_>) -> Result<(), Error> {
+        Ok(())
+    }
+
+    async fn abandon(&self, ordinal: u32, label: &str) -> Result<(), Error> {
+        let Self(sim, id) = self;
+        let apply = |state: &mut State| {
+            if state.is_listed(id, ordinal) {
+                state.host.violations.push(format!("the volume of member {ordinal} is given up while it is a member"));
+            }
+            let data = state.host.members.remove(&(id.clone(), ordinal)).and_then(|member| member.data);
+            state
+                .host
+                .quarantined
+                .entry(id.clone())
+                .or_default()
+                .extend(data.map(|data| (format!("{label}-{ordinal}"), data)));
+            state.unreachable.remove(&(id.clone(), ordinal));
+            Ok(())
+        };
+        sim.effect(format!("abandon member {ordinal} of {id}"), apply, |_| refused("label a claim".to_owned())).await
+    }
+}
+
+impl State {
+    /// A node is lost to the control plane: alone, also to its peers, or with its power.
+    pub fn lose_node(&mut self) {
+        let all: Vec<_> = self.host.members.keys().cloned().collect();
+        let Some((id, ordinal)) = self.rng.pick(&all) else { return };
+        let (since, how) = (self.clock(), self.rng.below(3));
+        self.note(format_args!("the node of {} is lost ({how})", id.member_name(ordinal)));
+        self.host.fault(&id);
+        match (how, self.host.members.get_mut(&(id.clone(), ordinal))) {
+            (1, Some(member)) => member.cut_until = self.now + 3_600_000,
+            (2, _) => self.host.end(&id, ordinal, self.now),
+            _ => {}
+        }
+        self.unreachable.entry((id, ordinal)).or_insert(since);
+    }
+
+    /// All nodes are back.
+    pub fn find_nodes(&mut self) {
+        for key in std::mem::take(&mut self.unreachable).into_keys() {
+            self.host.fault(&key.0);
+            self.host.members.entry(key).and_modify(|member| member.cut_until = 0);
+        }
+        self.note(format_args!("all nodes are back"));
+    }
+}

@@ -1,0 +1,206 @@
+//! Three control planes over one store, and an instance on nodes that are lost and found.
+//!
+//! Election, fences, controller and planner are the real ones. Leaders are paused amid any action, wake up, and crash; their
+//! clocks run at different speeds; requests to the store and their answers are lost. The auditor watches as ever, and reports
+//! every effect of a leader whose epoch has passed.
+
+use std::{sync::Arc, time::Duration};
+
+use cetcd_controller::World;
+use cetcd_core::{
+    InstanceId,
+    epoch::{Epoch, Leadership},
+    instance::Security,
+};
+use cetcd_store::{
+    Store,
+    election::{Candidate, LEADER, TTL},
+};
+use futures::executor::block_on;
+use jiff::SignedDuration;
+
+use crate::{
+    Flaw, Odds, Schedule, Sim, Weather,
+    api::{self, Change, Wanted},
+    nodes::SimObjects,
+};
+
+/// How long things go wrong, and how long it may take after that until all is as desired, in milliseconds.
+const STORM: i64 = 90_000;
+const CALM: i64 = 600_000;
+/// Between two renewals or campaigns.
+const EVERY: i64 = 250;
+
+/// Whether an effect changes nothing. The store judges transactions itself.
+pub(crate) fn is_read(effect: &str) -> bool {
+    const READS: [&str; 12] =
+        ["get", "range", "txn", "observe", "probe", "members", "alarms", "status", "hash", "auth", "files", "list"];
+    effect.split(' ').next().is_some_and(|word| READS.contains(&word))
+}
+
+/// What happened in a run.
+#[derive(Debug, Default)]
+pub struct Counts {
+    /// Leaders that were elected.
+    pub terms: u64,
+    /// Leaders that woke up after another was elected.
+    pub woken: u64,
+    /// Nodes that were lost.
+    pub lost_nodes: u64,
+    /// Runs in which a member was retired.
+    pub replaced: u64,
+}
+
+struct Replica {
+    candidate: Arc<Candidate>,
+    term: Option<(Epoch, Schedule)>,
+    paused_until: i64,
+    /// When it next campaigns or renews.
+    due: i64,
+}
+
+struct Run<'a> {
+    sim: Sim,
+    id: InstanceId,
+    is_fenced: bool,
+    counts: &'a mut Counts,
+    /// When the store last heard from the leader.
+    renewed: i64,
+    newest: Epoch,
+}
+
+/// Runs one seed. Without `is_fenced` leaders act until they notice that they are deposed, which the auditor should see. An
+/// error has the trace, and what was wrong.
+pub fn run(seed: u64, is_fenced: bool, counts: &mut Counts) -> Result<(), String> {
+    let sim = Sim::new(seed, Flaw::None, true);
+    let size = if sim.state().rng.chance(300) { 5 } else { 3 };
+    let wanted =
+        Wanted { id: None, size, old: false, security: Security::default(), password: false, backup_seconds: 3600 };
+    let id = block_on(api::create(&sim.world(), &wanted)).ok().flatten().ok_or("no instance")?;
+    let mut replicas = [0; 3].map(|_| replica(&sim));
+    let mut run = Run { sim: sim.clone(), id, is_fenced, counts, renewed: 0, newest: Epoch::default() };
+    sim.set_weather(Weather::Random(Odds { fail: 4, crash: 0, conflict: 4 }));
+    let mut has_retired = false;
+    while run.now() < STORM {
+        run.disturb(&mut replicas);
+        let until = run.now() + sim.state().rng.between(50, 4000).cast_signed();
+        while run.now() < until {
+            run.step(&mut replicas);
+            has_retired |=
+                sim.state().audit.status.values().flat_map(|status| &status.members).any(|member| member.retired);
+        }
+    }
+    run.counts.replaced += u64::from(has_retired);
+    sim.set_weather(Weather::Calm);
+    sim.state().find_nodes();
+    while run.now() < STORM + CALM && !sim.is_settled() {
+        run.step(&mut replicas);
+    }
+    let mut wrong = sim.violations();
+    wrong.extend(sim.state().unsettled(&run.id));
+    if wrong.is_empty() {
+        return Ok(());
+    }
+    let (trace, wrong) = (sim.trace_lines().join("\n"), wrong.join("\n  "));
+    Err(format!(
+        "{trace}\nseed {seed}:\n  {wrong}\n  replay: cargo run -p cetcd-sim -- --replicas {seed}..{}",
+        seed + 1
+    ))
+}
+
+/// A control plane whose clock runs up to a twentieth fast or slow.
+fn replica(sim: &Sim) -> Replica {
+    let (speed, clock) = (sim.state().rng.between(950, 1050), sim.clone());
+    let elapsed = move || Duration::from_micros(clock.state().now.unsigned_abs() * speed);
+    Replica {
+        candidate: Candidate::new(sim.world().store, String::new(), elapsed),
+        term: None,
+        paused_until: 0,
+        due: 0,
+    }
+}
+
+impl Run<'_> {
+    fn now(&self) -> i64 {
+        self.sim.state().now
+    }
+
+    fn disturb(&mut self, replicas: &mut [Replica]) {
+        let leader = replicas.iter_mut().find(|replica| replica.candidate.epoch().is_some());
+        let (what, how) = {
+            let mut state = self.sim.state();
+            (state.rng.below(16), state.rng.below(8000).cast_signed())
+        };
+        let change = match (what, leader) {
+            (0..=2, Some(leader)) => return leader.paused_until = self.now() + how,
+            (3, Some(leader)) => return *leader = replica(&self.sim),
+            (4 | 5, _) => {
+                self.counts.lost_nodes += 1;
+                return self.sim.state().lose_node();
+            }
+            (6, _) => return self.sim.state().find_nodes(),
+            (7, _) => {
+                let until = self.now() + how;
+                return self.sim.state().gate.store_away_until = until;
+            }
+            (8 | 9, _) => Change::Resize(if how % 2 == 0 { 3 } else { 5 }),
+            (10, _) => Change::Upgrade,
+            (11, _) => Change::Rotate(1),
+            _ => return,
+        };
+        // It may be refused, or lost.
+        let _ = block_on(api::change(&self.sim.world(), &self.id, &change));
+    }
+
+    fn step(&mut self, replicas: &mut [Replica]) {
+        let (store, now) = (self.sim.store(), self.now());
+        match block_on(store.get(LEADER)).ok().flatten().and_then(|leader| leader.lease) {
+            Some(lease) if Duration::from_millis((now - self.renewed).unsigned_abs()) >= TTL => {
+                drop(block_on(store.revoke(lease)));
+            }
+            Some(_) => {}
+            None => self.renewed = now,
+        }
+        let mut is_idle = true;
+        for replica in replicas.iter_mut().filter(|replica| replica.paused_until <= now) {
+            if let Some((epoch, schedule)) = &mut replica.term {
+                let is_deposed = *epoch < self.newest;
+                self.counts.woken += u64::from(is_deposed);
+                self.sim.state().gate.is_deposed = is_deposed;
+                // One that wakes up goes on for a while before it renews.
+                (0..if is_deposed { 60 } else { 1 }).for_each(|_| schedule.step());
+                self.sim.state().gate.is_deposed = false;
+                is_idle = false;
+            }
+            if replica.due <= now {
+                self.elect(replica);
+            }
+        }
+        if is_idle {
+            self.sim.state().advance(50);
+        }
+    }
+
+    fn elect(&mut self, replica: &mut Replica) {
+        let candidate = &replica.candidate;
+        replica.due = self.now() + EVERY;
+        if replica.term.is_some() {
+            if block_on(candidate.renew()).is_ok() {
+                self.renewed = self.now();
+            } else if candidate.epoch().is_none() {
+                replica.term = None;
+            }
+        } else if let Ok(Some(epoch)) = block_on(candidate.campaign()) {
+            let mut world =
+                World { objects: Some(Arc::new(SimObjects(self.sim.clone(), self.id.clone()))), ..self.sim.world() };
+            world.policies.replace_after = Some(SignedDuration::from_secs(5));
+            if self.is_fenced {
+                (world.store, world.leadership) = (Arc::clone(candidate) as _, Arc::clone(candidate) as _);
+            }
+            self.sim.state().note(format_args!("epoch {epoch} begins"));
+            (self.newest, self.renewed, replica.term) =
+                (epoch, self.now(), Some((epoch, Schedule::through(&self.sim, world))));
+            self.counts.terms += 1;
+        }
+    }
+}

@@ -1,0 +1,156 @@
+//! The metadata store in an etcd cluster, which several control planes share.
+//!
+//! Keys, revisions and leases are etcd's own, so the cluster should hold nothing else. Callers do not notice the loss of one of
+//! its members: requests and watches move to the next.
+
+mod cluster;
+mod txn;
+mod watch;
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use cetcd_store::{
+    Entry, Error, LeaseId, Range, Result, Selection, Store, Trouble, Txn, TxnOutcome, Watch, check_ttl, prefix_end,
+};
+use etcd_client::{GetOptions, KeyValue};
+
+use self::cluster::{Cluster, is_compacted, is_lease_missing};
+
+/// Entries in one answer.
+const PAGE: i64 = 2000;
+
+/// How the cluster is reached. It holds a private key, and so has no `Debug`.
+#[derive(Clone, Default)]
+pub struct Options {
+    /// `host:port` of its members; at least one.
+    pub endpoints: Vec<String>,
+    /// The CAs of its certificates, PEM; no TLS where absent.
+    pub ca: Option<Vec<u8>>,
+    /// The certificate that is presented to it, and its key, PEM.
+    pub identity: Option<(Vec<u8>, Vec<u8>)>,
+}
+
+/// A store in etcd. Clones are the same store.
+#[derive(Clone)]
+pub struct EtcdStore(Arc<Cluster>);
+
+impl EtcdStore {
+    /// Connects with the first request. Fails where addresses or certificates cannot be read.
+    pub async fn open(options: &Options) -> Result<Self> {
+        Ok(Self(Arc::new(Cluster::of(options).await?)))
+    }
+
+    /// Why the last request got no answer, or why changes are refused; `None` while all is well.
+    pub fn trouble(&self) -> tokio::sync::watch::Receiver<Option<Trouble>> {
+        self.0.trouble()
+    }
+
+    /// Drops the history before `revision`, which would fill the cluster's quota.
+    pub async fn compact(&self, revision: u64) -> Result<()> {
+        match self.0.ask(|client| async move { client.kv_client().compact(revision.cast_signed(), None).await }).await?
+        {
+            Err(error) if !is_compacted(&error) => Err(self.0.refused(&error)),
+            _ => Ok(()),
+        }
+    }
+
+    /// Adds a selection to `range`: at its revision, or at the newest where that is 0.
+    async fn read(&self, prefix: &str, keys_only: bool, range: &mut Range) -> Result<()> {
+        let (mut from, end) = bounds(prefix);
+        loop {
+            let options =
+                GetOptions::new().with_range(end.clone()).with_limit(PAGE).with_revision(range.revision.cast_signed());
+            let options = if keys_only { options.with_keys_only() } else { options };
+            let page = self.0.get(&from, &options).await?.map_err(|error| self.0.refused(&error))?;
+            if range.revision == 0 {
+                range.revision = self.0.saw(page.header());
+            }
+            range.entries.extend(page.kvs().iter().map(entry));
+            let Some(last) = page.kvs().last().filter(|_| page.more()) else { return Ok(()) };
+            from = [last.key(), &[0]].concat();
+        }
+    }
+
+    fn of_lease<T>(&self, id: LeaseId, answer: Result<T, etcd_client::Error>) -> Result<()> {
+        answer
+            .map(drop)
+            .map_err(|error| if is_lease_missing(&error) { Error::LeaseNotFound(id) } else { self.0.refused(&error) })
+    }
+}
+
+/// The first key and the end of a prefix, as etcd takes them: a single NUL stands for no bound.
+fn bounds(prefix: &str) -> (Vec<u8>, Vec<u8>) {
+    let from = if prefix.is_empty() { vec![0] } else { prefix.into() };
+    (from, prefix_end(prefix).map_or_else(|| vec![0], String::into_bytes))
+}
+
+fn entry(found: &KeyValue) -> Entry {
+    Entry {
+        key: String::from_utf8_lossy(found.key()).into_owned(),
+        value: found.value().to_vec().into(),
+        create_revision: found.create_revision().cast_unsigned(),
+        mod_revision: found.mod_revision().cast_unsigned(),
+        version: found.version().cast_unsigned(),
+        lease: (found.lease() != 0).then(|| LeaseId(found.lease().cast_unsigned())),
+    }
+}
+
+#[async_trait]
+impl Store for EtcdStore {
+    async fn get(&self, key: &str) -> Result<Option<Entry>> {
+        let found = self.0.get(key.as_bytes(), &GetOptions::new()).await?.map_err(|error| self.0.refused(&error))?;
+        self.0.saw(found.header());
+        Ok(found.kvs().first().map(entry))
+    }
+
+    async fn range(&self, prefix: &str) -> Result<Range> {
+        let mut range = Range { entries: Vec::new(), revision: 0 };
+        self.read(prefix, false, &mut range).await?;
+        Ok(range)
+    }
+
+    async fn select(&self, selections: &'static [Selection]) -> Result<Range> {
+        let mut range = Range { entries: Vec::new(), revision: 0 };
+        for selection in selections {
+            let (Selection::Entries(prefix) | Selection::Keys(prefix)) = selection;
+            self.read(prefix, matches!(selection, Selection::Keys(_)), &mut range).await?;
+        }
+        Ok(range)
+    }
+
+    async fn txn(&self, txn: Txn) -> Result<TxnOutcome> {
+        txn.validate()?;
+        self.commit(txn).await
+    }
+
+    async fn watch(&self, prefix: &str, from_revision: u64) -> Result<Watch> {
+        let from = if from_revision == 0 { self.revision().await? + 1 } else { from_revision };
+        watch::open(Arc::clone(&self.0), prefix, from).await
+    }
+
+    async fn grant(&self, ttl: Duration) -> Result<LeaseId> {
+        check_ttl(ttl)?;
+        let granted =
+            self.0.ask(|client| async move { client.lease_client().grant(ttl.as_secs().cast_signed(), None).await });
+        Ok(LeaseId(granted.await?.map_err(|error| self.0.refused(&error))?.id().cast_unsigned()))
+    }
+
+    async fn keep_alive(&self, id: LeaseId) -> Result<()> {
+        self.of_lease(
+            id,
+            self.0.ask(|client| async move { client.lease_client().keep_alive(id.0.cast_signed()).await }).await?,
+        )
+    }
+
+    async fn revoke(&self, id: LeaseId) -> Result<()> {
+        self.of_lease(
+            id,
+            self.0.ask(|client| async move { client.lease_client().revoke(id.0.cast_signed()).await }).await?,
+        )
+    }
+
+    fn known_revision(&self) -> Option<u64> {
+        Some(self.0.known_revision())
+    }
+}

@@ -1,0 +1,115 @@
+//! Watches that go on at another member where theirs is lost.
+
+use std::{collections::VecDeque, sync::Arc, time::Duration};
+
+use cetcd_store::{Error, Event, EventKind, Result, Watch};
+use etcd_client::{EventType, GetOptions, WatchOptions, WatchStream};
+use futures::stream;
+use tokio::{sync::watch, time::timeout};
+
+use crate::{
+    bounds,
+    cluster::{Cluster, MOST_BYTES, is_compacted},
+    entry,
+};
+
+/// Before a watch that ended is opened again.
+const PAUSE: Duration = Duration::from_millis(50);
+/// How long etcd may take to send what has happened already.
+const HISTORY_WITHIN: Duration = Duration::from_secs(5);
+
+struct Cursor {
+    cluster: Arc<Cluster>,
+    prefix: String,
+    next: u64,
+    stream: Option<WatchStream>,
+    moves: watch::Receiver<usize>,
+}
+
+/// A watch from a revision, which connects when it is first asked.
+pub(crate) async fn open(cluster: Arc<Cluster>, prefix: &str, from: u64) -> Result<Watch> {
+    let mut cursor = Cursor::new(cluster, prefix, from);
+    let then = GetOptions::new().with_revision(from.cast_signed());
+    if cursor.cluster.get(&[0], &then).await?.is_err_and(|error| is_compacted(&error)) {
+        // Only the end of a watch names the oldest revision.
+        cursor.advance().await?;
+    }
+    Ok(Watch::new(stream::try_unfold((cursor, VecDeque::new()), |(mut cursor, mut ready)| async move {
+        if ready.is_empty() {
+            ready = cursor.advance().await?.into();
+        }
+        Ok(ready.pop_front().map(|event| (event, (cursor, ready))))
+    })))
+}
+
+/// All events of the revisions `from..=until`, which have passed.
+pub(crate) async fn between(cluster: &Arc<Cluster>, from: u64, until: u64) -> Result<Vec<Event>> {
+    let (mut cursor, mut events) = (Cursor::new(Arc::clone(cluster), "", from.max(2)), Vec::new());
+    while cursor.next <= until {
+        let late = |_| Error::Unwritable { reason: "etcd does not send its history".to_owned() };
+        events.extend(timeout(HISTORY_WITHIN, cursor.advance()).await.map_err(late)??);
+    }
+    events.retain(|event| event.revision <= until);
+    Ok(events)
+}
+
+impl Cursor {
+    fn new(cluster: Arc<Cluster>, prefix: &str, next: u64) -> Self {
+        Self { moves: cluster.moves(), cluster, prefix: prefix.to_owned(), next, stream: None }
+    }
+
+    /// The events of one or more whole revisions.
+    async fn advance(&mut self) -> Result<Vec<Event>> {
+        loop {
+            let Some(stream) = &mut self.stream else {
+                self.connect().await?;
+                continue;
+            };
+            let answer = tokio::select! {
+                answer = stream.message() => answer.ok().flatten(),
+                // A member that does not answer requests sends no events either.
+                _ = self.moves.changed() => None,
+            };
+            match answer {
+                Some(answer) if answer.compact_revision() > 0 => {
+                    return Err(Error::Compacted { oldest: answer.compact_revision().cast_unsigned() });
+                }
+                Some(answer) if !answer.canceled() => {
+                    let mut events: Vec<Event> = answer.events().iter().filter_map(event).collect();
+                    events.sort_by(|one, other| (one.revision, one.key()).cmp(&(other.revision, other.key())));
+                    if let Some(last) = events.last() {
+                        self.next = last.revision + 1;
+                        return Ok(events);
+                    }
+                }
+                _ => {
+                    self.stream = None;
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+        }
+    }
+
+    /// A cluster that does not answer is no reason to lose the place.
+    async fn connect(&mut self) -> Result<()> {
+        let (from, end) = bounds(&self.prefix);
+        let (from, options) =
+            (from.as_slice(), &WatchOptions::new().with_range(end).with_start_revision(self.next.cast_signed()));
+        let opened = self.cluster.ask(|client| async move {
+            client.watch_client().max_decoding_message_size(MOST_BYTES).watch(from, Some(options.clone())).await
+        });
+        self.stream = opened.await.ok().transpose().map_err(|error| self.cluster.refused(&error))?;
+        self.moves.mark_unchanged();
+        Ok(())
+    }
+}
+
+fn event(event: &etcd_client::Event) -> Option<Event> {
+    let entry = entry(event.kv()?);
+    let revision = entry.mod_revision;
+    let kind = match event.event_type() {
+        EventType::Put => EventKind::Put(entry),
+        EventType::Delete => EventKind::Delete { key: entry.key },
+    };
+    Some(Event { revision, kind })
+}

@@ -1,0 +1,127 @@
+//! The behaviour of every store, on a real etcd; and what only a store behind a network can meet.
+#![allow(clippy::unwrap_used, missing_docs)]
+
+use std::{
+    process::Stdio,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
+
+use cetcd_etcd::{Installer, versions};
+use cetcd_store::{
+    Compare, Store, Txn,
+    suite::{Fixture, HISTORY},
+};
+use cetcd_store_etcd::{EtcdStore, Options};
+use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
+    net::{TcpListener, UnixStream},
+    process::{Child, Command},
+    time::sleep,
+};
+
+struct Etcd {
+    store: EtcdStore,
+    /// From now on what etcd sends through the first of the store's two addresses is lost.
+    loses_answers: Arc<AtomicBool>,
+    _process: Child,
+    _dir: tempfile::TempDir,
+}
+
+/// An address that leads to a socket: etcd needs no port that another test could take meanwhile.
+async fn relay(socket: std::path::PathBuf, loses_answers: Arc<AtomicBool>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    tokio::spawn(async move {
+        while let Ok((client, _)) = listener.accept().await {
+            let Ok(etcd) = UnixStream::connect(&socket).await else { continue };
+            client.set_nodelay(true).unwrap();
+            let ((mut requests, mut client), (mut answers, mut etcd)) = (client.into_split(), etcd.into_split());
+            tokio::spawn(async move { tokio::io::copy(&mut requests, &mut etcd).await });
+            let (loses, mut buffer) = (Arc::clone(&loses_answers), vec![0; 65536]);
+            tokio::spawn(async move {
+                while let Ok(read @ 1..) = answers.read(&mut buffer).await {
+                    if !loses.load(Ordering::Relaxed) {
+                        let _ = client.write_all(&buffer[..read]).await;
+                    }
+                }
+            });
+        }
+    });
+    address
+}
+
+/// `None` where this machine has no etcd.
+async fn etcd() -> Option<Etcd> {
+    let versions = versions::Versions::new(versions::Options::new(versions::default_versions_dir()?));
+    let binaries = versions.binaries(versions.installed().first()?)?;
+    let dir = tempfile::tempdir().unwrap();
+    let process = Command::new(binaries.etcd)
+        .args([
+            "--listen-client-urls=unix://client:0",
+            "--advertise-client-urls=unix://client:0",
+            "--listen-peer-urls=unix://peer:0",
+        ])
+        .args(["--heartbeat-interval=10", "--election-timeout=100", "--unsafe-no-fsync"])
+        .current_dir(&dir)
+        .stderr(Stdio::null())
+        .kill_on_drop(true)
+        .spawn()
+        .unwrap();
+    let (socket, loses_answers) = (dir.path().join("client:0"), Arc::default());
+    let endpoints = vec![relay(socket.clone(), Arc::clone(&loses_answers)).await, relay(socket, Arc::default()).await];
+    let options = Options { endpoints, ..Options::default() };
+    // Another client waits for the start, so that the test's own begins at the first address.
+    let waiting = EtcdStore::open(&options).await.unwrap();
+    cetcd_store::retry(10, || async { Ok::<_, ()>(waiting.revision().await.ok()) })
+        .await
+        .unwrap()
+        .expect("etcd starts");
+    Some(Etcd { store: EtcdStore::open(&options).await.unwrap(), loses_answers, _process: process, _dir: dir })
+}
+
+#[async_trait::async_trait]
+impl Fixture for Etcd {
+    fn store(&self) -> Arc<dyn Store> {
+        Arc::new(self.store.clone())
+    }
+
+    async fn advance(&self, by: Duration) {
+        sleep(by).await;
+    }
+
+    async fn compact(&self) {
+        self.store.compact(self.store.revision().await.unwrap() - HISTORY + 1).await.unwrap();
+    }
+
+    /// etcd looks for leases that ended twice a second.
+    async fn expire(&self) {
+        sleep(Duration::from_secs(2)).await;
+    }
+}
+
+cetcd_store::behaviour_suite!(etcd);
+
+#[tokio::test]
+async fn a_transaction_whose_answer_is_lost_succeeds_once_and_its_watch_goes_on() {
+    let Some(etcd) = etcd().await else { return };
+    let mut watch = etcd.store.watch("", 0).await.unwrap();
+    etcd.store.txn(Txn::new().put("before", "1")).await.unwrap();
+    watch.next().await.unwrap().unwrap();
+    etcd.loses_answers.store(true, Ordering::Relaxed);
+    let outcome = etcd.store.txn(Txn::new().when(Compare::absent("a")).put("a", "1")).await.unwrap();
+    assert_eq!((outcome.succeeded, outcome.revision), (true, 3));
+    assert_eq!(watch.next().await.unwrap().unwrap().key(), "a");
+}
+
+#[tokio::test]
+async fn a_failed_transaction_whose_answer_is_lost_stays_failed() {
+    let Some(etcd) = etcd().await else { return };
+    let create = || etcd.store.txn(Txn::new().when(Compare::absent("a")).put("a", "1"));
+    assert!(create().await.unwrap().succeeded);
+    etcd.loses_answers.store(true, Ordering::Relaxed);
+    assert!(!create().await.unwrap().succeeded);
+}

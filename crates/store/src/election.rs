@@ -1,0 +1,165 @@
+//! Electing the one control plane that acts, among several that share a store.
+//!
+//! The leader is the one that created the key [`LEADER`], under a lease. The revision of that is its epoch. A [`Candidate`]
+//! is a [`Store`] too, whose every transaction holds only while that key is still the same.
+
+use std::{
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use cetcd_core::epoch::{Epoch, Leadership};
+
+use crate::{Compare, Entry, Error, LeaseId, Range, Result, Selection, Store, Txn, TxnOutcome, Watch, migrate};
+
+/// The key that names the leader.
+pub const LEADER: &str = "control/leader";
+
+/// How long the store waits for a leader that says nothing.
+pub const TTL: Duration = Duration::from_secs(3);
+
+/// How long a leader trusts a renewal, from when it asked. Less than [`TTL`], since clocks do not run equally fast.
+const TRUSTED: Duration = Duration::from_millis(2700);
+
+/// A control plane that may lead.
+pub struct Candidate {
+    store: Arc<dyn Store>,
+    name: String,
+    /// The time that has passed, by a clock that is never set.
+    elapsed: Box<dyn Fn() -> Duration + Send + Sync>,
+    term: Mutex<Option<Term>>,
+}
+
+#[derive(Clone, Copy)]
+struct Term {
+    epoch: Epoch,
+    lease: LeaseId,
+    until: Duration,
+}
+
+impl Candidate {
+    /// One that does not lead yet. `name` is for people; `elapsed` is the time since any fixed moment.
+    pub fn new(
+        store: Arc<dyn Store>,
+        name: String,
+        elapsed: impl Fn() -> Duration + Send + Sync + 'static,
+    ) -> Arc<Self> {
+        Arc::new(Self { store, name, elapsed: Box::new(elapsed), term: Mutex::default() })
+    }
+
+    fn term(&self) -> MutexGuard<'_, Option<Term>> {
+        self.term.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn current(&self) -> Result<Term> {
+        self.term().filter(|term| (self.elapsed)() < term.until).ok_or(Error::NotLeader)
+    }
+
+    /// Becomes the leader, unless there is one. All work of its former term must have ended.
+    pub async fn campaign(&self) -> Result<Option<Epoch>> {
+        if self.store.get(LEADER).await?.is_some() {
+            return Ok(None);
+        }
+        migrate::require_settled(self.store.as_ref()).await?;
+        let incarnation = migrate::incarnation(self.store.as_ref()).await?;
+        let until = (self.elapsed)() + TRUSTED;
+        let lease = self.store.grant(TTL).await?;
+        let take = Txn::new().when(Compare::absent(LEADER)).when(Compare::absent(migrate::UNSETTLED));
+        let outcome = self.store.txn(take.put_with_lease(LEADER, self.name.clone(), lease)).await?;
+        let epoch = outcome.succeeded.then_some(Epoch { incarnation, revision: outcome.revision });
+        *self.term() = epoch.map(|epoch| Term { epoch, lease, until });
+        Ok(epoch)
+    }
+
+    /// Prolongs the term. One that has run out stays over, even where the store still has its lease.
+    pub async fn renew(&self) -> Result<()> {
+        let (term, until) = (self.current()?, (self.elapsed)() + TRUSTED);
+        match self.store.keep_alive(term.lease).await {
+            Err(Error::LeaseNotFound(_)) => return Err(self.deposed()),
+            kept => kept?,
+        }
+        // A person may have deleted the key, and left the lease.
+        self.require_key(term).await?;
+        self.current()?;
+        if let Some(term) = self.term().as_mut() {
+            term.until = until;
+        }
+        Ok(())
+    }
+
+    /// Ends the term, so that another need not wait for its lease.
+    pub async fn resign(&self) -> Result<()> {
+        let Some(term) = self.term().take() else { return Ok(()) };
+        match self.store.revoke(term.lease).await {
+            Err(Error::LeaseNotFound(_)) => Ok(()),
+            revoked => revoked,
+        }
+    }
+
+    async fn require_key(&self, term: Term) -> Result<()> {
+        let is_ours = self.store.get(LEADER).await?.is_some_and(|key| key.create_revision == term.epoch.revision);
+        if is_ours { Ok(()) } else { Err(self.deposed()) }
+    }
+
+    fn deposed(&self) -> Error {
+        *self.term() = None;
+        Error::NotLeader
+    }
+}
+
+impl Leadership for Candidate {
+    fn epoch(&self) -> Option<Epoch> {
+        self.current().ok().map(|term| term.epoch)
+    }
+
+    fn is_elected(&self) -> bool {
+        true
+    }
+}
+
+#[async_trait::async_trait]
+impl Store for Candidate {
+    async fn txn(&self, txn: Txn) -> Result<TxnOutcome> {
+        let term = self.current()?;
+        let outcome = self.store.txn(txn.when(Compare::create_revision(LEADER, term.epoch.revision))).await?;
+        if !outcome.succeeded {
+            self.require_key(term).await?;
+        }
+        Ok(outcome)
+    }
+
+    async fn grant(&self, ttl: Duration) -> Result<LeaseId> {
+        self.current()?;
+        self.store.grant(ttl).await
+    }
+
+    async fn keep_alive(&self, id: LeaseId) -> Result<()> {
+        self.current()?;
+        self.store.keep_alive(id).await
+    }
+
+    async fn revoke(&self, id: LeaseId) -> Result<()> {
+        self.current()?;
+        self.store.revoke(id).await
+    }
+
+    async fn get(&self, key: &str) -> Result<Option<Entry>> {
+        self.store.get(key).await
+    }
+
+    async fn range(&self, prefix: &str) -> Result<Range> {
+        self.store.range(prefix).await
+    }
+
+    async fn select(&self, selections: &'static [Selection]) -> Result<Range> {
+        self.store.select(selections).await
+    }
+
+    async fn watch(&self, prefix: &str, from_revision: u64) -> Result<Watch> {
+        self.store.watch(prefix, from_revision).await
+    }
+
+    fn known_revision(&self) -> Option<u64> {
+        self.store.known_revision()
+    }
+}

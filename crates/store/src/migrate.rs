@@ -1,0 +1,76 @@
+//! Moving all records from one store to another. At no moment can both be served: two services would act on the same
+//! clusters. A migration that was cut off is finished by doing it again.
+
+use jiff::Timestamp;
+
+use crate::{Compare, Error, Op, Result, Store, Txn, election::LEADER, records, state::identity};
+
+/// There in a store that must not be served; its value says why.
+pub(crate) const UNSETTLED: &str = "control/migration";
+const INCARNATION: &str = "control/incarnation";
+
+const MOVED: &str = "the records of this store were moved to another one";
+const INCOMPLETE: &str = "a migration into this store was not finished";
+
+/// How often, at least, the store's revisions have begun anew: the first part of an epoch.
+pub async fn incarnation(store: &dyn Store) -> Result<u64> {
+    Ok(records::get(store, INCARNATION).await?.map_or(0, |record| record.value))
+}
+
+/// Makes every later epoch greater than all before. A copy does not know how often that was done since it was made: so the
+/// time is taken where it is greater.
+pub async fn reincarnate(store: &dyn Store, now: Timestamp) -> Result<()> {
+    let next = (incarnation(store).await? + 1).max(now.as_second().try_into().unwrap_or_default());
+    store.txn(Txn::new().put(INCARNATION, records::encode(&next))).await.map(drop)
+}
+
+/// Refuses a store that a migration has left, or has not filled yet.
+pub async fn require_settled(store: &dyn Store) -> Result<()> {
+    let Some(why) = store.get(UNSETTLED).await? else { return Ok(()) };
+    let why = String::from_utf8_lossy(&why.value);
+    Err(Error::Migration(format!("{why}: serve the other store, or run `cetcd store migrate` again")))
+}
+
+/// Puts the records of one revision of `from` into `to`, without what has a lease. Answers how many they are.
+pub async fn copy(from: &dyn Store, to: &dyn Store) -> Result<usize> {
+    let mut entries = from.range("").await?.entries;
+    entries.retain(|entry| entry.lease.is_none() && entry.key != UNSETTLED);
+    let count = entries.len();
+    for txn in Txn::batches(entries.into_iter().map(|entry| Op::put(entry.key, entry.value))) {
+        to.txn(txn).await?;
+    }
+    Ok(count)
+}
+
+/// Moves the records, and answers how many there are. `to` must be empty, or a store that this one once came from. No
+/// control plane may lead in `from`, which keeps its records and is not served any more.
+pub async fn migrate(from: &dyn Store, to: &dyn Store, now: Timestamp) -> Result<usize> {
+    let (present, is_same) = (to.range("").await?.entries, identity(from).await? == identity(to).await?);
+    let mark = present.iter().find(|entry| entry.key == UNSETTLED);
+    let source = from.get(UNSETTLED).await?;
+    let is_resumed = mark.is_some_and(|mark| mark.value == INCOMPLETE);
+    if is_same && mark.is_none() && source.as_ref().is_some_and(|mark| mark.value == MOVED) {
+        return Ok(present.len());
+    }
+    if source.is_some_and(|mark| mark.value != MOVED || !is_resumed) {
+        require_settled(from).await?;
+    }
+    if !(present.is_empty() || is_resumed || (is_same && mark.is_some())) {
+        return Err(Error::Migration(format!(
+            "the target has {} keys, and nothing was changed: name an empty one",
+            present.len()
+        )));
+    }
+    to.txn(Txn::new().put(UNSETTLED, INCOMPLETE)).await?;
+    if !from.txn(Txn::new().when(Compare::absent(LEADER)).put(UNSETTLED, MOVED)).await?.succeeded {
+        return Err(Error::Migration("a control plane leads in this store: stop every `cetcd serve` first".to_owned()));
+    }
+    let former = present.into_iter().filter(|entry| entry.key != UNSETTLED);
+    for txn in Txn::batches(former.map(|entry| Op::delete(entry.key))) {
+        to.txn(txn).await?;
+    }
+    let count = copy(from, to).await?;
+    reincarnate(to, now).await?;
+    to.txn(Txn::new().delete(UNSETTLED)).await?;
+    Ok(count)
+}

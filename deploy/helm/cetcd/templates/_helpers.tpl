@@ -1,0 +1,81 @@
+{{- define "cetcd.image" }}{{ .Values.image | default (printf "%s/cetcd:%s" .Values.registry .Chart.AppVersion) }}{{ end }}
+
+{{- define "cetcd.labels" }}{app.kubernetes.io/name: cetcd, app.kubernetes.io/instance: {{ .Release.Name }}}{{ end }}
+
+{{- define "cetcd.storeLabels" }}{app.kubernetes.io/name: cetcd-store, app.kubernetes.io/instance: {{ .Release.Name }}}{{ end }}
+
+{{- define "cetcd.hasOwnEtcd" }}{{ if and (eq .Values.store.kind "etcd") (not .Values.store.url) }}yes{{ end }}{{ end }}
+
+{{- define "cetcd.tlsSecret" }}{{ .Values.tlsSecret | default (printf "%s-tls" .Release.Name) }}{{ end }}
+
+{{- /* The namespaces of instances, each once, as JSON. */}}
+{{- define "cetcd.namespaces" }}
+{{- $all := list }}{{ range .Values.networks }}{{ $all = append $all .namespace }}{{ end }}{{ $all | uniq | toJson }}
+{{- end }}
+
+{{- /* What the Pod Security Standard `restricted` asks of a pod, and of a container. */}}
+{{- define "cetcd.podSecurity" -}}
+{runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
+{{- end }}
+{{- define "cetcd.containerSecurity" -}}
+{allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
+{{- end }}
+
+{{- define "cetcd.claim" -}}
+{accessModes: [ReadWriteOncePod], resources: {requests: {storage: {{ .Values.store.size }}}}{{ with .Values.store.storageClass }}, storageClassName: {{ . }}{{ end }}}
+{{- end }}
+
+{{- /* A Secret with a certificate of an authority of its own, made once. Takes the root, a name, and DNS names. */}}
+{{- define "cetcd.certificate" }}
+{{- $root := index . 0 }}{{ $name := index . 1 }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {name: {{ $name }}, namespace: {{ $root.Release.Namespace }}}
+type: kubernetes.io/tls
+{{- with lookup "v1" "Secret" $root.Release.Namespace $name }}
+data: {{ toJson .data }}
+{{- else }}
+{{- $ca := genCA (printf "%s CA" $name) 3650 }}{{ $leaf := genSignedCert $name nil (index . 2) 3650 $ca }}
+data: {{ dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $leaf.Cert) "tls.key" (b64enc $leaf.Key) | toJson }}
+{{- end }}
+{{- end }}
+
+{{- define "cetcd.settings" -}}
+{{ .Values.settings }}
+[kubernetes]
+agent_image = {{ include "cetcd.image" . | quote }}
+replace_after = {{ .Values.replaceAfter | quote }}
+control_namespace = {{ .Release.Namespace | quote }}
+labelled_clients = {{ .Values.labelledClients }}
+custom_resources = {{ .Values.customResources }}
+{{- if .Values.monitoring.enabled }}
+metrics_namespace = {{ .Values.monitoring.namespace | quote }}
+{{- end }}
+
+[kubernetes.images]
+{{- range concat .Values.etcd.versions (keys .Values.etcd.images) | uniq | sortAlpha }}
+{{ quote . }} = {{ include "cetcd.etcdImage" (list $ .) | quote }}
+{{- end }}
+{{- range .Values.networks }}
+
+[[networks]]
+id = {{ quote .id }}
+runtime = "kubernetes"
+namespace = {{ quote .namespace }}
+endpoint = {{ .endpoint | default "service" | quote }}
+{{- with .storageClass }}
+storage_class = {{ quote . }}
+{{- end }}
+subnets = [
+{{- range .subnets }}
+  { id = {{ quote .id }}, zone = {{ int .zone }}{{ with .nodeZone }}, node_zone = {{ quote . }}{{ end }}{{ with .storageClass }}, storage_class = {{ quote . }}{{ end }} },
+{{- end }}
+]
+{{- end }}
+{{- end }}
+
+{{- /* Takes the root and a version. */}}
+{{- define "cetcd.etcdImage" }}
+{{- $values := (first .).Values }}{{ get $values.etcd.images (last .) | default (printf "%s/etcd:%s" $values.registry (last .)) }}
+{{- end }}

@@ -1,0 +1,72 @@
+{{- $name := printf "%s-%s" .Release.Namespace .Release.Name }}
+{{- $subject := dict "kind" "ServiceAccount" "name" .Release.Name "namespace" .Release.Namespace | toJson }}
+apiVersion: v1
+kind: ServiceAccount
+metadata: {name: {{ .Release.Name }}, namespace: {{ .Release.Namespace }}}
+{{- range include "cetcd.namespaces" . | fromJsonArray }}
+{{- if and $.Values.createNamespaces (ne . $.Release.Namespace) }}
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: {{ . }}
+  labels: {pod-security.kubernetes.io/enforce: restricted}
+  annotations: {helm.sh/resource-policy: keep, argocd.argoproj.io/sync-options: "Prune=false,Delete=false"}
+{{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: {{ $name }}, namespace: {{ . }}}
+rules:
+  - {apiGroups: [""], resources: [pods, persistentvolumeclaims, services, secrets, configmaps], verbs: &all [get, list, watch, create, patch, delete]}
+  - {apiGroups: [""], resources: [pods/resize], verbs: [patch]}
+  - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: *all}
+  - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: *all}
+  {{- if $.Values.customResources }}
+  - {apiGroups: [cetcd.io], resources: [etcdinstances, etcdinstances/status], verbs: [list, patch]}
+  {{- end }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: {{ $name }}, namespace: {{ . }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects: [{{ $subject }}]
+{{- end }}
+{{- if .Values.readNodes }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: {{ $name }}}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [list, watch]}]
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: {{ $name }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}}
+subjects: [{{ $subject }}]
+{{- end }}
+{{- if .Values.protectMembers }}
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata: {name: {{ $name }}}
+spec:
+  matchConstraints:
+    objectSelector: {matchLabels: {cetcd/role: member}}
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods, persistentvolumeclaims]}]
+  validations:
+    - expression: >-
+        request.userInfo.username in ['system:serviceaccount:{{ .Release.Namespace }}:{{ .Release.Name }}', 'system:kube-controller-manager', 'system:kube-scheduler']
+        || request.userInfo.groups.exists(group, group in ['system:nodes', 'system:serviceaccounts:kube-system'])
+        || 'cetcd/may-delete' in oldObject.metadata.labels
+      message: This belongs to a member of an etcd cluster. If you mean it, label it cetcd/may-delete=true first.
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata: {name: {{ $name }}}
+spec:
+  policyName: {{ $name }}
+  validationActions: [Deny]
+  matchResources:
+    namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: {{ include "cetcd.namespaces" . }}}]}
+{{- end }}

@@ -1,0 +1,82 @@
+{{- if include "cetcd.hasOwnEtcd" . }}
+{{- $name := printf "%s-store" .Release.Name }}{{ $namespace := .Release.Namespace }}{{ $labels := include "cetcd.storeLabels" . }}
+{{- $domain := printf "%s.%s.svc" $name $namespace }}
+# The metadata store. The service does not manage it: it could not heal what it stands on.
+apiVersion: apps/v1
+kind: StatefulSet
+metadata: {name: {{ $name }}, namespace: {{ $namespace }}, labels: {{ $labels }}}
+spec:
+  serviceName: {{ $name }}
+  replicas: 3
+  podManagementPolicy: Parallel
+  selector: {matchLabels: {{ $labels }}}
+  template:
+    metadata: {labels: {{ $labels }}}
+    spec:
+      enableServiceLinks: false
+      automountServiceAccountToken: false
+      securityContext: {{ include "cetcd.podSecurity" . }}
+      topologySpreadConstraints:
+        - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, labelSelector: {matchLabels: {{ $labels }}}}
+      containers:
+        - name: etcd
+          image: {{ include "cetcd.etcdImage" (list . .Values.store.version) | quote }}
+          env: [{name: POD, valueFrom: {fieldRef: {fieldPath: metadata.name}}}]
+          command:
+            - etcd
+            - --name=$(POD)
+            - --data-dir=/data/etcd
+            - --listen-client-urls=https://0.0.0.0:2379
+            - --listen-peer-urls=https://0.0.0.0:2380
+            - --listen-metrics-urls=http://0.0.0.0:2381
+            - --advertise-client-urls=https://$(POD).{{ $domain }}:2379
+            - --initial-advertise-peer-urls=https://$(POD).{{ $domain }}:2380
+            - --initial-cluster={{ range until 3 }}{{ if . }},{{ end }}{{ $name }}-{{ . }}=https://{{ $name }}-{{ . }}.{{ $domain }}:2380{{ end }}
+            - --initial-cluster-state={{ if .Values.store.joining }}existing{{ else }}new{{ end }}
+            - --enable-grpc-gateway=false
+            - --client-cert-auth
+            - --trusted-ca-file=/client/ca.crt
+            - --cert-file=/client/tls.crt
+            - --key-file=/client/tls.key
+            - --peer-client-cert-auth
+            - --peer-skip-client-san-verification
+            - --peer-trusted-ca-file=/peer/ca.crt
+            - --peer-cert-file=/peer/tls.crt
+            - --peer-key-file=/peer/tls.key
+          resources: {requests: {cpu: 100m, memory: 256Mi}}
+          securityContext: {{ include "cetcd.containerSecurity" . }}
+          readinessProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, timeoutSeconds: 3}
+          volumeMounts: [{name: data, mountPath: /data}, {name: client, mountPath: /client}, {name: peer, mountPath: /peer}]
+      volumes:
+        - {name: client, secret: {secretName: {{ $name }}-client, defaultMode: 0440}}
+        - {name: peer, secret: {secretName: {{ $name }}-peer, defaultMode: 0440}}
+  volumeClaimTemplates:
+    - metadata: {name: data}
+      spec: {{ include "cetcd.claim" . }}
+---
+apiVersion: v1
+kind: Service
+metadata: {name: {{ $name }}, namespace: {{ $namespace }}}
+spec:
+  clusterIP: None
+  publishNotReadyAddresses: true
+  selector: {{ $labels }}
+  ports: [{name: client, port: 2379}, {name: peer, port: 2380}]
+---
+apiVersion: policy/v1
+kind: PodDisruptionBudget
+metadata: {name: {{ $name }}, namespace: {{ $namespace }}}
+spec: {minAvailable: 2, unhealthyPodEvictionPolicy: AlwaysAllow, selector: {matchLabels: {{ $labels }}}}
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata: {name: {{ $name }}, namespace: {{ $namespace }}}
+spec:
+  podSelector: {matchLabels: {{ $labels }}}
+  ingress:
+    - {ports: [{port: 2379}], from: [{podSelector: {matchLabels: {{ include "cetcd.labels" . }}}}]}
+    - {ports: [{port: 2379}, {port: 2380}], from: [{podSelector: {matchLabels: {{ $labels }}}}]}
+{{- range list "client" "peer" }}
+{{- include "cetcd.certificate" (list $ (printf "%s-%s" $name .) (list (printf "*.%s" $domain) "localhost")) }}
+{{- end }}
+{{- end }}

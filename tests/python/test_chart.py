@@ -1,0 +1,85 @@
+"""The chart on a real Kubernetes: the commands of the README and the guide as they stand, and three replicas."""
+
+import base64
+import http.client
+import json
+import os
+import ssl
+import subprocess
+
+import pytest
+from support.bed import CONTROL, needs_bed
+from support.etcd import Client, write_credentials
+from support.kubectl import Kubectl
+from support.raw import Raw
+from support.storage import Storage
+from support.waiting import until
+from test_readme import ON_KUBERNETES, commands
+
+pytestmark = needs_bed
+instances = Kubectl("etcd")
+
+
+@pytest.fixture
+def service():
+    kubectl = Kubectl("cetcd", {**os.environ, "REGISTRY": "localhost"})
+    yield kubectl
+    print(kubectl("get", "pods", "-A", "-o", "wide"), kubectl("logs", "-l", "app.kubernetes.io/name=cetcd", "--tail=5", "--ignore-errors"))
+    instances("delete", "etcdinstances", "--all", "--timeout=30s")
+    kubectl.run("helm", "uninstall", "cetcd", "-n", "cetcd", "--ignore-not-found")
+    kubectl("delete", "namespace", "cetcd", "etcd", "--ignore-not-found")
+
+
+def typed(kubectl, page):
+    lines = [line for line in commands(page) if line.startswith(ON_KUBERNETES)]
+    assert lines
+    for line in lines:
+        print(line)
+        kubectl.run("bash", "-c", line)
+
+
+def test_the_quick_start_makes_clusters_that_outlive_the_chart(service, tmp_path):
+    typed(service, "README.md")
+    secret = {name: base64.b64decode(text).decode() for name, text in instances.get("secret", "sessions-connection")["data"].items()}
+    certificates = write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, tmp_path)
+    typed(service, "docs/guides/kubernetes.md")
+    status = instances.get("etcdinstance", "sessions")["status"]
+    assert len(instances.of(status["instanceId"], "pods", "cetcd/serving=true")) == 5
+    instances("delete", "etcdinstance", "sessions")
+    service.run("helm", "uninstall", "cetcd", "-n", "cetcd", "--wait")
+    with Client(status["endpoint"], certificates) as client:
+        client.put("still", "there")
+
+
+def test_three_replicas_are_restarted_without_a_failed_request(service, request):
+    storage = Storage(CONTROL)
+    request.addfinalizer(storage.end)
+    service.environment |= {name.removeprefix("CETCD_"): value for name, value in storage.settings().items()}
+    typed(service, "docs/guides/high-availability.md")
+    cetcd = lambda *words: service("exec", "deploy/cetcd", "--", "cetcd", *words)
+    instance = cetcd("create", "orders", "--size", "1").strip()
+    pair = json.loads(cetcd("key", "create", "--output", "json"))
+    raw = Raw(service.get("service", "cetcd")["spec"]["clusterIP"] + ":8379", pair["SecretId"], pair["SecretKey"])
+    trusted = ssl.create_default_context(cadata=base64.b64decode(service.get("secret", "cetcd-tls")["data"]["ca.crt"]).decode())
+    trusted.check_hostname = False
+
+    def call(action, params):
+        """On a connection of its own, as the SDKs do."""
+        raw.connection = http.client.HTTPSConnection(raw.host, timeout=10, context=trusted)
+        answer = raw.call(action, params)
+        assert not answer.code, answer.message
+        return answer.response
+
+    former = service("get", "pods", "-l", "app.kubernetes.io/name=cetcd", "-o", "name").split()
+    service("rollout", "restart", "deploy/cetcd")
+    written = []
+    with subprocess.Popen(["kubectl", "-n", "cetcd", "wait", "--for=delete", "--timeout=3m", *former]) as restart:
+        def write_and_read():
+            written.append(f"number {len(written)}")
+            call("ModifyEtcdAttribute", {"InstanceId": instance, "Description": written[-1]})
+            assert call("DescribeEtcdInstances", {})["Etcds"][0]["Description"] == written[-1]
+            return restart.poll() == 0
+        until("all replicas are new", write_and_read, 180, 0.06)
+    print(f"{2 * len(written)} requests during the restart, none failed")
+    cetcd("snapshot", "create", instance, "after")
+    assert storage.stored(instance, "data")
