@@ -3,7 +3,6 @@
 import re
 import threading
 import time
-import urllib.request
 
 import grpc
 import pytest
@@ -196,8 +195,7 @@ def test_a_killed_leader_is_started_again_before_the_election_ends(own_server, v
 def _await_observation(server):
     """Waits for the end of an observation. One that is under way when a leader ends waits for the election."""
     def count():
-        with urllib.request.urlopen(f"{server.url}/metrics") as answer:
-            return re.search(r"^cetcd_controller_reconciliations_total (\d+)", answer.read().decode(), re.MULTILINE)[1]
+        return re.search(r"^cetcd_controller_reconciliations_total (\d+)", server.get("/metrics")[1], re.MULTILINE)[1]
 
     for _ in range(2):
         until("the instance is observed again", lambda before=count(): count() != before)

@@ -230,7 +230,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
             }
         }
     };
-    let (served, ()) = tokio::join!(gateway.serve(listener, tls, stop.clone()), ready);
+    let (served, ()) = tokio::join!(gateway.run(listener, tls, stop.clone()), ready);
     served?;
     stop.cancel();
     background.close();

@@ -9,6 +9,7 @@ use cetcd_store::{
     Txn, records,
     view::{Desired, View},
 };
+use futures::future::BoxFuture;
 use tokio::sync::{broadcast::error::RecvError, oneshot};
 use tokio_util::sync::CancellationToken;
 
@@ -76,7 +77,12 @@ impl Controller {
 
     /// Runs until cancelled. Members and endpoints go on afterwards. `observed` is sent once every instance that
     /// was there at the start was observed: what is recorded of them is true again from then on.
-    pub async fn run(self, cancel: CancellationToken, observed: oneshot::Sender<()>) {
+    pub fn run(self, cancel: CancellationToken, observed: oneshot::Sender<()>) -> BoxFuture<'static, ()> {
+        // So it is compiled once, here, and optimised for speed (decision 0138).
+        Box::pin(self.drive(cancel, observed))
+    }
+
+    async fn drive(self, cancel: CancellationToken, observed: oneshot::Sender<()>) {
         let mut desired = self.view.desired();
         let mut runtimes = vec![self.world.members.changes(), self.world.endpoints.changes()];
         runtimes.extend(self.world.orchestrator.iter().flat_map(|orchestrator| orchestrator.changes()));

@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use bytes::Bytes;
 use cetcd_endpoint::places::Place;
+use futures::future::BoxFuture;
 use futures::{StreamExt, stream::FuturesUnordered};
 use http::{Method, Request, Response, StatusCode, Uri};
 use http_body_util::{Either, Full};
@@ -27,7 +28,7 @@ use tower::ServiceExt;
 use crate::entrance::Entrance;
 use crate::handler::Dispatch;
 use crate::metrics::Held;
-use crate::{Error, Gateway, console, ops, streams};
+use crate::{Error, Gateway, console, ops, service::Service, streams};
 
 type Answer = Response<Either<Full<Bytes>, axum::body::Body>>;
 
@@ -42,6 +43,18 @@ const STREAMS: u32 = 64;
 const WINDOW: u32 = 256 * 1024;
 /// How long accepting rests after an error that would otherwise repeat at once, such as no free descriptor.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+
+impl Gateway<Service> {
+    /// [`serve`](Self::serve), boxed so that it is compiled once, here, and optimised for speed (decision 0138).
+    pub fn run(
+        &self,
+        listener: TcpListener,
+        tls: Option<Arc<ServerConfig>>,
+        shutdown: CancellationToken,
+    ) -> BoxFuture<'_, Result<(), Error>> {
+        Box::pin(self.serve(listener, tls, shutdown))
+    }
+}
 
 impl<S: Dispatch> Gateway<S> {
     /// Serves connections from `listener` until `shutdown`, over TLS where `tls` is given (its ALPN protocols are set

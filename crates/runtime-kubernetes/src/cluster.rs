@@ -137,10 +137,10 @@ impl Cluster {
 
     async fn until_seen(&self, object: &Object, is_seen: impl Fn(Option<&Object>) -> bool) {
         let Some(id) = InstanceId::parse(object.label(INSTANCE)) else { return };
-        let shows = || {
+        let is_cached = || {
             self.cache.of(object.namespace(), &id).is_ok_and(|present| is_seen(present.get(object.kind, object.name())))
         };
-        self.cache.until(TIMEOUT, shows).await;
+        self.cache.until(TIMEOUT, is_cached).await;
     }
 }
 

@@ -155,7 +155,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         stop.cancel();
         anyhow::Ok(())
     };
-    let (served, obeyed) = tokio::join!(gateway.serve(listener, None, stop.clone()), ready);
+    let (served, obeyed) = tokio::join!(gateway.run(listener, None, stop.clone()), ready);
     served?;
     obeyed
 }

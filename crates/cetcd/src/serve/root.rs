@@ -43,7 +43,7 @@ pub(super) async fn open_accounts(base: &Base, stop: &CancellationToken) -> Resu
         let path = dir.join(CREDENTIALS_FILE);
         write_private(&path, text.as_bytes())?;
         std::fs::remove_file(&owed)?;
-        tracing::info!(file = %path.display(), "made the root account's key pair");
+        tracing::info!(file = %path.display(), "wrote the root account's key pair");
     }
     Ok(accounts)
 }

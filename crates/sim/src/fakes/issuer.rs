@@ -78,9 +78,9 @@ fn of_one_authority(one: &str, other: &str) -> bool {
 }
 
 impl State {
-    /// What the control plane itself uses is what owners are given.
+    /// What the control plane itself uses is what owners are given. A deposed leader may still read with older ones.
     pub(crate) fn hold(&mut self, target: &Target) {
-        let Some(credentials) = &target.credentials else { return };
+        let Some(credentials) = target.credentials.as_ref().filter(|_| !self.gate.is_deposed) else { return };
         let held = self.held.entry(target.instance.clone()).or_default();
         if held.last() != Some(credentials) {
             held.push(Arc::clone(credentials));

@@ -25,7 +25,7 @@ async fn child() {
         let next = (last + 1).to_string();
         let transaction = Txn::new()
             .put("left", next.clone())
-            .delete_prefix("note/")
+            .delete(format!("note/{last}"))
             .put(format!("note/{next}"), vec![b'x'; 20_000])
             .put("right", next.clone());
         store.txn(transaction).await.unwrap();

@@ -142,7 +142,7 @@ async fn a_lease_expires_without_any_call() {
     let folder = tempfile::tempdir().unwrap();
     let options = Options { poll_interval: Duration::from_millis(10), ..Options::default() };
     let store = SqliteStore::open_with(folder.path().join("store.db"), options).unwrap();
-    let lease = store.grant(Duration::from_millis(1)).await.unwrap();
+    let lease = store.grant(Duration::from_secs(1)).await.unwrap();
     // It may be over before it is used: then the refusal is the expiry that we wait for.
     let mut watch = store.watch("", 0).await.unwrap();
     if store.txn(Txn::new().put_with_lease("a", "1", lease)).await.is_ok() {
