@@ -1,10 +1,9 @@
 """What an earlier release started goes on under this one: adopted as it runs, healed, and rolled while clients write."""
 
-from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
-from support.changes import SteadyWriter, change, until_idle
+from support.changes import SteadyWriter, change, until_idle, window_in
 from support.clients import Sdk
 from support.earlier import KEYS, VERSION, Earlier, snapshots
 from support.etcd import Client
@@ -22,7 +21,7 @@ ARCHIVE = Path(__file__).parent / "fixtures/release-0.1.tar.xz"
 def earlier():
     if not (VERSIONS / VERSION / "etcd").exists():
         pytest.skip(f"no etcd {VERSION} here: scripts/versions {VERSION}")
-    server = Earlier(ARCHIVE, {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_MAINTENANCE_WINDOW": _window(2)})
+    server = Earlier(ARCHIVE, {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_MAINTENANCE_WINDOW": window_in(2)})
     try:
         server.start_data_plane()
         yield server
@@ -106,7 +105,7 @@ def _restarted_for_a_release(server, api, found, certificates):
     assert _peers_of_clients(server, found, certificates) == {1: 1, 3: 3, 5: 5}
 
     server.stop()
-    server.settings["CETCD_MAINTENANCE_WINDOW"] = _window(-1)
+    server.settings["CETCD_MAINTENANCE_WINDOW"] = window_in(-1)
     server.start()
     writers = {size: SteadyWriter([described(api, found[size])["Endpoint"]], certificates[size]) for size in (3, 5)}
     with writers[3], writers[5]:
@@ -135,12 +134,6 @@ def _one_after_another(server, old):
     amid = [instance for instance, pids in left.items() if pids and pids != old[instance]]
     assert len(amid) <= 1, f"{amid} are restarted at once"
     return not any(left.values())
-
-
-def _window(hours):
-    """A maintenance window of three hours that begins so many hours from now."""
-    begin = datetime.now(UTC) + timedelta(hours=hours)
-    return f"{begin:%H:%M}-{begin + timedelta(hours=3):%H:%M}"
 
 
 def _running(server):

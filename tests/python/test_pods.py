@@ -1,15 +1,21 @@
 """All that is done to instances, with members as pods."""
 
+import os
+import shutil
+import subprocess
 import time
 
 import pytest
-from support.bed import UNPULLABLE, WITH_PROXY, kubectl, made, members, needs_bed, pod_server, volume  # noqa: F401
-from support.changes import SteadyWriter, said, tasks_of, until_idle
+from support.bed import UNPULLABLE, WITH_PROXY, bed, kubectl, made, members, needs_bed, pod_server, volume  # noqa: F401
+from support.by_hand import ByHand
+from support.changes import SteadyWriter, said, tasks_of, until_idle, window_in
 from support.clients import Sdk
+from support.command import cetcd
 from support.etcd import Client
 from support.life import credentials_of, described, whole_life
 from support.members import health
-from support.server import newest_of_each_line
+from support.replicas import url_of
+from support.server import BINARY, ROOT, newest_of_each_line
 from support.waiting import until
 from test_backups import one, restored, taken
 
@@ -117,3 +123,40 @@ def test_no_member_is_stopped_for_an_image_that_cannot_be_pulled(pod_server, ver
     until_idle(api, instance)
     assert " stop " not in (volume(f"{instance}-0") / "journal.log").read_text()
     until("no pod tries to pull it", lambda: not kubectl.get("pod", f"{instance}-pull"), 60)
+
+
+def test_members_and_proxies_get_the_agent_of_a_new_release_while_clients_write(pod_server, version, tmp_path):
+    instance, endpoint, certificates = made(pod_server, version, tmp_path, **WITH_PROXY)
+    architecture = kubectl.get("node", "node1")["status"]["nodeInfo"]["architecture"]
+    subprocess.run([ROOT / "scripts/image", BINARY, os.devnull, "next", architecture, tmp_path / "next.tar"], check=True)
+    bed("images", tmp_path / "next.tar")
+    pod_server.stop()
+    pod_server.settings |= {"CETCD_KUBERNETES_AGENT_IMAGE": "localhost/cetcd:next", "CETCD_MAINTENANCE_WINDOW": window_in(-1)}
+    images = lambda: [pod["spec"]["initContainers"][0]["image"] for pod in kubectl.of(instance, "pods", "cetcd/serving=true").values()]
+    with SteadyWriter([endpoint], certificates) as writer:
+        begun = time.monotonic()
+        pod_server.start()
+        until("all pods are new", lambda: images() == ["localhost/cetcd:next"] * 5, 120, 1)
+    writer.nothing_lost()
+    assert writer.longest_gap(begun, time.monotonic()) <= 1, writer.failures
+
+
+def test_pods_are_taken_over_with_nothing_but_the_master_key_and_the_backups(pod_server, version, tmp_path):
+    server, backups = pod_server, {"CETCD_BACKUP_URL": f"file://{tmp_path}/backups"}
+    instance, _, _ = made(server, version, tmp_path, 1)
+    server.stop()
+    server.settings |= backups
+    server.start()
+    until("the store is copied", lambda: list(tmp_path.glob("backups/control-plane/*/*[0-9]")))
+    server.kill()
+    key = shutil.move(server.data_dir / "master.key", tmp_path)
+    shutil.rmtree(server.data_dir)
+    server.data_dir.mkdir(0o700)
+    shutil.move(key, server.data_dir)
+    assert instance in cetcd(server, "store", "recover", **backups)
+    with ByHand(tmp_path / "store", version, 1) as store:
+        cetcd(server, "store", "migrate", "--store", url_of(store))
+        cetcd(server.start(), "resize", instance, "3")
+        assert len(members(instance)) == 3 and " stop " not in (volume(f"{instance}-0") / "journal.log").read_text()
+        server.delete_everything()
+        server.stop()

@@ -236,7 +236,7 @@ async fn listen(
     }
     match sockets::listen(at) {
         Ok(socket) => {
-            let task = tokio::spawn(accept(socket, way, Arc::clone(shared)));
+            let task = spawn_accept(socket, way, Arc::clone(shared));
             if let Some(before) = listener.replace(Listener { at, task }) {
                 before.close().await;
             }
@@ -248,6 +248,11 @@ async fn listen(
             Err(text)
         }
     }
+}
+
+/// Not async, so that the relay is compiled in this crate, and optimised for speed (decision 0138).
+fn spawn_accept(listener: TcpListener, way: Way, shared: Arc<Shared>) -> JoinHandle<()> {
+    tokio::spawn(accept(listener, way, shared))
 }
 
 async fn accept(listener: TcpListener, way: Way, shared: Arc<Shared>) {

@@ -3,6 +3,7 @@
 import statistics
 import threading
 import time
+from datetime import UTC, datetime, timedelta
 
 import grpc
 
@@ -188,3 +189,9 @@ def hardly_noticed(longest, e2e, by_hand=()):
 
 def _p99(ordered):
     return ordered[round(0.99 * (len(ordered) - 1))]
+
+
+def window_in(hours):
+    """A maintenance window of three hours that begins so many hours from now."""
+    begin = datetime.now(UTC) + timedelta(hours=hours)
+    return f"{begin:%H:%M}-{begin + timedelta(hours=3):%H:%M}"
