@@ -1,6 +1,7 @@
 //! Starting a process that outlives this one.
 
 use std::{
+    collections::BTreeMap,
     ffi::OsString,
     fs::{File, OpenOptions},
     io,
@@ -25,8 +26,8 @@ pub fn marked() -> io::Result<Vec<cetcd_host::Marked>> {
 use crate::CommandLine;
 
 /// What a child gets of our own environment. Never settings or credentials: `CETCD_…` and `TENCENTCLOUD_…`.
-const PASSED_ON: [&str; 9] =
-    ["PATH", "TMPDIR", "TZ", "LANG", "LC_ALL", "GODEBUG", "GOGC", "RUST_LOG", "RUST_BACKTRACE"];
+const PASSED_ON: [&str; 10] =
+    ["PATH", "TMPDIR", "TZ", "LANG", "LC_ALL", "GODEBUG", "GOGC", "GOMAXPROCS", "RUST_LOG", "RUST_BACKTRACE"];
 
 /// How to start a process.
 pub struct Start<'a> {
@@ -54,22 +55,22 @@ pub fn spawn(start: &Start<'_>) -> io::Result<Child> {
         command.process_group(0);
         command
     };
-    command.args(&start.command.arguments).env_clear().envs(environment(start));
+    command.args(&start.command.arguments).env_clear().envs(environment(start, std::env::var_os));
     command.current_dir(start.dir).stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);
     command.spawn()
 }
 
-fn environment(start: &Start<'_>) -> Vec<(&'static str, OsString)> {
-    let mut variables: Vec<(&str, OsString)> =
-        PASSED_ON.iter().filter_map(|name| Some((*name, std::env::var_os(name)?))).collect();
-    variables.push((MARKER, start.dir.as_os_str().to_owned()));
+/// All variables of the child. `ours` reads one of this process.
+fn environment(start: &Start<'_>, ours: impl Fn(&'static str) -> Option<OsString>) -> BTreeMap<&'static str, OsString> {
+    let mut variables: BTreeMap<_, _> = PASSED_ON.into_iter().filter_map(|name| Some((name, ours(name)?))).collect();
+    variables.insert(MARKER, start.dir.as_os_str().to_owned());
     if let Some(cpu) = start.cpu {
         // Go does not see the limits of its control group and would run a thread for every core.
-        variables.push(("GOMAXPROCS", cpu.max(1).to_string().into()));
+        variables.insert("GOMAXPROCS", cpu.max(1).to_string().into());
     }
     if cfg!(target_arch = "aarch64") {
         // etcd before 3.5 refuses to start without it.
-        variables.push(("ETCD_UNSUPPORTED_ARCH", "arm64".into()));
+        variables.insert("ETCD_UNSUPPORTED_ARCH", "arm64".into());
     }
     variables
 }
@@ -98,4 +99,27 @@ pub fn exec_session(program: &std::ffi::OsStr, arguments: &[OsString]) -> io::Er
     // Fails only for the leader of a process group, which has left the terminal's already.
     let _ = rustix::process::setsid();
     std::process::Command::new(program).args(arguments).exec()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// `GOMAXPROCS` of a member with that limit of cores, where ours is 1.
+    fn threads(cpu: Option<u32>) -> Option<OsString> {
+        let command = CommandLine { program: "etcd".into(), arguments: Vec::new() };
+        let nowhere = Path::new("/nowhere");
+        let start = Start { command: &command, session_wrapper: None, dir: nowhere, log: nowhere, cpu };
+        environment(&start, |name| (name == "GOMAXPROCS").then(|| "1".into())).remove("GOMAXPROCS")
+    }
+
+    #[test]
+    fn a_member_without_a_limit_of_cores_gets_our_gomaxprocs() {
+        assert_eq!(threads(None), Some("1".into()));
+    }
+
+    #[test]
+    fn a_limit_of_cores_goes_before_our_gomaxprocs() {
+        assert_eq!(threads(Some(4)), Some("4".into()));
+    }
 }
