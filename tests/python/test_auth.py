@@ -7,7 +7,7 @@ from support.changes import tasks_of, until_idle
 from support.clients import Sdk
 from support.etcd import etcdctl
 from support.files import below
-from support.life import SUBNETS, creation, credentials_of, described, follow_creation, refused, wait_until_running
+from support.life import SUBNETS, creation, credentials_of, described, follow_creation, refused, unscheduled_snapshots, wait_until_running
 from support.server import installed_versions
 from support.waiting import until
 
@@ -154,9 +154,7 @@ def test_day_two_goes_on_with_auth_on(own_server, tmp_path, mode, e2e):
     follow("ResizeEtcdInstance", Size=3)
     cluster.version = new[0]
     follow("UpgradeEtcdInstance", EtcdVersion=new[0])
-    snapshots = api.call("DescribeEtcdSnapshots", {"InstanceId": cluster.instance})["Snapshots"]
-    # The default policy takes its first one at any moment of the first hour.
-    snapshots = [snapshot for snapshot in snapshots if not snapshot["Name"].startswith("default-backup-policy-")]
+    snapshots = unscheduled_snapshots(api, cluster.instance)
     assert [snapshot["Name"].startswith(f"before-{new[0]}-") and snapshot["Size"] > 0 for snapshot in snapshots] == [True], snapshots
     if new[-1] != new[0]:
         # A later patch tells its status to root only, and lets nobody log in at a learner.

@@ -8,7 +8,7 @@ from support.changes import SteadyWriter, change, hardly_noticed, said, tasks_of
 from support.clients import Sdk
 from support.etcd import Client
 from support.figures import recovered
-from support.life import SUBNETS, creation, described, nothing_left, refused, wait_until_gone, wait_until_running
+from support.life import SUBNETS, creation, described, nothing_left, refused, unscheduled_snapshots, wait_until_gone, wait_until_running
 from support.members import client_url, listed, made, member_processes, settled, wipe
 from support.server import VERSIONS, Server, installed_versions
 from support.waiting import until
@@ -113,9 +113,7 @@ def test_a_rolling_upgrade_loses_no_write(own_server, tmp_path, e2e):
         settled(server, instance, certificates, new, [1, 2, 3])
         assert {name: number for name, number, _ in listed(new, etcd["Endpoint"], certificates)} == ids, "an upgrade replaces no member"
         intact(etcd["Endpoint"], certificates, kept)
-        snapshots = api.call("DescribeEtcdSnapshots", {"InstanceId": instance})["Snapshots"]
-        # The default policy takes its first one at any moment of the first hour.
-        snapshots = [snapshot for snapshot in snapshots if not snapshot["Name"].startswith("default-backup-policy-")]
+        snapshots = unscheduled_snapshots(api, instance)
         assert [snapshot["Name"].startswith(f"before-{new}-") and snapshot["Size"] > 0 for snapshot in snapshots] == [True], snapshots
         unchanged(api, instance, "UpgradeEtcdInstance", {"EtcdVersion": new})
         if turn == 0 and new < "v3.5.26":

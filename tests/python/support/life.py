@@ -14,6 +14,8 @@ from .waiting import until
 STEPS = ["prepare_env", "install_suit", "create_etcd", "install_monitor", "create_backup_policy"]
 ORDER = ["pending", "running", "success"]
 VPC, SUBNETS = "vpc-abcd1234", ["subnet-abcd1234", "subnet-abcd2345", "subnet-abcd3456"]
+# Every instance has it. Its first snapshot and restore test come at any moment of the first hour.
+DEFAULT_POLICY = "default-backup-policy"
 
 
 def creation(version, size=3, name="whole-life", **others):
@@ -194,6 +196,12 @@ def nothing_left(server, instance):
     assert not files, f"{instance} is deleted, yet these are there: {files}"
 
 
+def unscheduled_snapshots(api, instance):
+    """The instance's snapshots, but for those of the default policy."""
+    snapshots = api.call("DescribeEtcdSnapshots", {"InstanceId": instance})["Snapshots"]
+    return [snapshot for snapshot in snapshots if not snapshot["Name"].startswith(f"{DEFAULT_POLICY}-")]
+
+
 def quiet(api, instance):
-    """Deletes the default policy, whose first snapshot and restore test come at any moment of the first hour."""
-    api.extension("DeleteEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "default-backup-policy"})
+    """Deletes the default policy, so that no snapshot is taken unasked."""
+    api.extension("DeleteEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": DEFAULT_POLICY})
