@@ -14,11 +14,14 @@ os.environ["NO_PROXY"] = os.environ["no_proxy"] = "127.0.0.0/8,127.0.0.1,localho
 
 pytest.register_assert_rewrite("support")
 
-from support import durations  # noqa: E402  (after the line above, which must come first)
+from support import durations, thrift  # noqa: E402  (after the line above, which must come first)
 from support.server import Server, version_to_test  # noqa: E402
 
 SEED = int(os.environ.get("CETCD_TEST_SEED") or random.SystemRandom().randrange(2**32))
 os.environ["CETCD_TEST_SEED"] = str(SEED)  # the same in every worker
+
+if "PYTEST_XDIST_WORKER" in os.environ:
+    thrift.share_the_machine()
 
 
 def pytest_addoption(parser):

@@ -28,7 +28,7 @@ def etcdctl(version, endpoint, certificates, *arguments, check=True):
         command += ["--cacert", str(certificates / "ca.pem"), "--cert", str(certificates / "client.pem"),
                     "--key", str(certificates / "client.key")]
     done = subprocess.run([*command, *arguments], capture_output=True, text=True, timeout=30, check=False,
-                          env={"ETCDCTL_API": "3", "PATH": os.environ["PATH"]})
+                          env={"ETCDCTL_API": "3", **{name: os.environ[name] for name in ("PATH", "GOMAXPROCS") if name in os.environ}})
     assert not check or done.returncode == 0, f"etcdctl {' '.join(arguments)}: {done.stdout}{done.stderr}"
     return done
 
