@@ -14,10 +14,14 @@ const requests = {
       await page.getByText(id, { exact: true }).first().waitFor();
     }
   },
-  /** Waits until every screen shows the trouble, which is given by language; answers with all that each says of it. */
-  read: ({ id, trouble }) => Promise.all(screens.map(async ({ page, view, locale }) => {
-    const shown = page.locator(`[data-trouble="${id}"]`, { hasText: trouble[locale] });
-    return [view, locale, await shown.innerText({ timeout: 15_000 })];
+  /**
+   * Waits until every screen shows all `words`, which are given by language: a page may first show an earlier cause of
+   * the same trouble. Answers with all that each says of it, also where the wait was in vain.
+   */
+  read: ({ id, words }) => Promise.all(screens.map(async ({ page, view, locale }) => {
+    const shown = page.locator(`[data-trouble="${id}"]`);
+    const whole = words[locale].reduce((found, hasText) => found.filter({ hasText }), shown);
+    return [view, locale, await whole.innerText({ timeout: 15_000 }).catch(async () => (await shown.allInnerTexts()).join('\n'))];
   })),
   async pictures({ name }) {
     for (const { page, view, locale } of screens) await picture(page, `night-${name}-${view}-${locale}`);

@@ -92,14 +92,14 @@ class Night:
         """`trouble` and `cause` have a text for each language."""
         until(f"not {condition}", lambda: self.is_known(condition), 120, 0.1)
         known = time.monotonic()
-        seen = self.ask("read", id=self.instance, trouble=dict(zip(LANGUAGES, trouble)))
+        words = {language: (trouble[place], cause[place], command) for place, language in enumerate(LANGUAGES)}
+        seen = self.ask("read", id=self.instance, words=words)
         seen += [("cetcd status", language, self.status(language)) for language in LANGUAGES]
         took = time.monotonic() - known
         self.ask("pictures", name=self.name)
         print(f"{self.name}: on all {len(seen)} screens after {took:.1f} s")
         for screen, language, text in seen:
-            place = LANGUAGES.index(language)
-            assert trouble[place] in text and cause[place] in text and command in text, f"{screen} in {language}: {text}"
+            assert all(word in text for word in words[language]), f"{screen} in {language}: {text}"
         assert took <= WITHIN
 
 
