@@ -29,6 +29,7 @@ def earlier():
         server.end()
 
 
+@pytest.mark.timeout(400)  # it rolls nine members twice; each of its waits has a limit of its own
 def test_instances_of_the_earlier_release_go_on_are_healed_and_rolled_without_a_failed_put(earlier, tmp_path):
     before = _running(earlier)
     assert len(before) == 1 + 3 + 5 + 1, "one, three and five members and an endpoint"
