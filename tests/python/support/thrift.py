@@ -1,4 +1,4 @@
-"""Less processor time for the same work, where several tests and their thirty members share a machine (decision 0143).
+"""Less processor time for the same work, where several tests and their members share a machine (decision 0143).
 
 Tests that hold a time against a limit run without workers, and so without this.
 """
