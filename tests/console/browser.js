@@ -63,7 +63,7 @@ async function signIn(page, to = '/') {
   await page.getByRole('navigation').first().waitFor();
 }
 
-/** Nothing against axe-core's rules, nothing wider than the window, nothing refused by the policy. */
+/** Nothing against axe-core's rules, nothing wider than the window, nothing refused by the policy, no endless motion. */
 async function isSound(page, what) {
   // The document has loaded before its script has drawn anything.
   await page.locator('main h1').first().waitFor({ state: 'attached' });
@@ -74,6 +74,10 @@ async function isSound(page, what) {
     return [root.clientWidth, root.scrollWidth];
   });
   assert.ok(scrollWidth <= clientWidth, `${what}: ${scrollWidth} pixels wide in a window of ${clientWidth}`);
+  const endless = await page.evaluate(() =>
+    document.getAnimations().filter(({ effect }) => effect.getTiming().iterations === Infinity).map(({ animationName }) => animationName),
+  );
+  assert.deepEqual([...new Set(endless)], [], `${what}: moves for a user who wants no motion`);
   if (await page.evaluate(() => !window.axe)) await page.evaluate(AXE);
   const found = await page.evaluate(() => window.axe.run(document, { resultTypes: ['violations'] }));
   const told = found.violations.map((fault) => `${fault.id}: ${fault.nodes.map((node) => `${node.html} ${node.failureSummary}`).join('; ')}`);
