@@ -4,7 +4,6 @@ import os
 import signal
 import time
 from dataclasses import dataclass
-from pathlib import Path
 
 
 @dataclass(frozen=True)
@@ -39,9 +38,15 @@ class Process:
             pass
 
 
+def _read(pid, name):
+    # Tests that wait read every process several times a second. With pathlib and a buffer that takes nearly twice as long.
+    with open(f"/proc/{pid}/{name}", "rb", buffering=0) as file:
+        return file.read()
+
+
 def _started(pid):
     # The second field is the program's name in brackets and may hold blanks.
-    return int(Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()[19])
+    return int(_read(pid, "stat").rsplit(b")", 1)[1].split()[19])
 
 
 def holding(directory):
@@ -52,20 +57,16 @@ def holding(directory):
         if not entry.isdigit() or int(entry) == os.getpid():
             continue
         try:
-            argv = Path(f"/proc/{entry}/cmdline").read_bytes()
+            argv = _read(entry, "cmdline")
             if not argv:  # a zombie, or the kernel's own
                 continue
             place = os.fsencode(os.readlink(f"/proc/{entry}/cwd"))
-            if mark in argv or mark in place or mark in Path(f"/proc/{entry}/environ").read_bytes():
+            if mark in argv or mark in place or mark in _read(entry, "environ"):
                 words = tuple(os.fsdecode(word) for word in argv.rstrip(b"\0").split(b"\0"))
                 found.append(Process(int(entry), _started(entry), words))
         except (FileNotFoundError, ProcessLookupError, PermissionError):
             continue
     return sorted(found, key=lambda process: process.pid)
-
-
-def of_kind(directory, kind):
-    return [process for process in holding(directory) if process.kind == kind]
 
 
 def end_all(directory, patience=10.0):
