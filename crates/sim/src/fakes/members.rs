@@ -219,7 +219,10 @@ impl Members for SimMembers {
     async fn observe(&self, instance: &InstanceId) -> Result<MembersView, Error> {
         let apply = |state: &mut State| {
             let now = state.now;
-            state.host.observe(instance, now);
+            // What a deposed leader sees, the one that acts does not know.
+            if !state.gate.is_deposed {
+                state.host.observe(instance, now);
+            }
             state.check_trust(instance);
             state.check_credentials(instance);
             Ok(state.view(instance))
