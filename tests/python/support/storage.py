@@ -1,42 +1,26 @@
 """A real S3 server for backups, and a way to it that can be cut: as long as it is, the storage is dead for everybody."""
 
-import re
 import socket
-import subprocess
 import threading
 import time
-import urllib.request
 
-import pytest
-
-from .server import ROOT
-
-BUCKET = "backups-1250000000"
-PREFIX = "cetcd"
+from .minio import PREFIX, Minio
 
 
 class Storage:
-    """moto's server behind a port of ours. What it holds outlives the cut, as a disk outlives the death of its server."""
+    """MinIO behind a port of ours. What it holds outlives the cut, as a disk outlives the death of its server."""
 
     def __init__(self, host="127.0.0.1"):
         self.host = host
-        prepared = subprocess.run([str(ROOT / "scripts/test-env"), "s3"], capture_output=True, text=True, check=False)
-        if prepared.returncode == 3:
-            pytest.skip(prepared.stderr.strip())
-        assert prepared.returncode == 0, prepared.stderr
-        # It ends with its standard input.
-        self.process = subprocess.Popen([prepared.stdout.strip(), str(ROOT / "tests/s3/serve.py")], stdin=subprocess.PIPE,
-                                        stdout=subprocess.PIPE, stderr=subprocess.DEVNULL)
-        self.server = ("127.0.0.1", int(self.process.stdout.readline()))
-        self._ask("PUT", f"/{BUCKET}")
+        self.minio = Minio()
+        self.server = ("127.0.0.1", self.minio.port)
         self.lock, self.connections, self.listener = threading.Lock(), set(), None
         self.port = 0
         self.up()
 
     def settings(self):
         """What makes serve, and the command line, keep backups here."""
-        return {"CETCD_BACKUP_URL": f"s3://{BUCKET}/{PREFIX}?endpoint=http://{self.host}:{self.port}",
-                "CETCD_BACKUP_ACCESS_KEY_ID": "AKIDEXAMPLE", "CETCD_BACKUP_SECRET_ACCESS_KEY": "a secret"}
+        return self.minio.settings(endpoint=f"http://{self.host}:{self.port}")
 
     def up(self):
         listener = socket.create_server((self.host, self.port), reuse_port=False)
@@ -58,21 +42,12 @@ class Storage:
 
     def stored(self, instance, part):
         """IDs of the instance's snapshots of which this part is stored."""
-        listing = self._ask("GET", f"/{BUCKET}?list-type=2&prefix={PREFIX}/{instance}/{part}/")
-        return {key.rsplit("/", 1)[1] for key in re.findall(r"<Key>([^<]+)</Key>", listing)}
+        return {key.rsplit("/", 1)[1] for key in self.minio.list(f"{PREFIX}/{instance}/{part}/")}
 
     def end(self):
         if self.listener:
             self.down()
-        self.process.kill()
-        self.process.wait()
-
-    def _ask(self, method, path):
-        """Straight to the server, which checks no signature and wants to see one."""
-        signed = "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20260101/us-east-1/s3/aws4_request, SignedHeaders=host, Signature=0"
-        request = urllib.request.Request(f"http://127.0.0.1:{self.server[1]}{path}", method=method, headers={"Authorization": signed})
-        with urllib.request.urlopen(request, timeout=10) as answer:
-            return answer.read().decode()
+        self.minio.end()
 
     def _accept(self, listener):
         while True:
