@@ -42,7 +42,7 @@ kubernetes-down:  ## end it, and remove all that it held
 kubernetes:  ## clusters under a real API server of Kubernetes: changes, deaths, restores (builds it first)
 	@scripts/kubernetes
 
-lint:  ## formatting, clippy, spelling, licences and sources of dependencies, file lengths
+lint:  ## formatting, clippy, rustdoc, spelling, dependency licences, file lengths, ruff, mypy and Biome
 	@scripts/lint
 
 bench:  ## measure against hand-started etcd, bare hyper, direct connections and etcd's own tools
