@@ -12,13 +12,15 @@ from support.command import cetcd
 from support.etcd import etcdctl
 from support.members import made
 from support.prometheus import found
-from support.server import BINARY, ROOT, VERSIONS, Server, version_to_test
+from support.server import BINARY, ROOT, VERSIONS, Server, free_port, version_to_test
 from support.waiting import until
 from test_other_sdks import prepared
 
 # What builds the whole project or runs these tests. `make test` is what runs them; `make up` is tried in a fresh clone.
 NOT_HERE = ("make up", "make test")
 ON_KUBERNETES = ("helm ", "kubectl ")  # test_chart.py types these
+ENVIRONMENT = ". .cetcd/env.sh"
+SDKS = "docs/guides/sdks.md"
 MIRROR = "etcdctl --endpoints OLD"  # it never ends, and has a test of its own
 PAGES = ["README.md", *sorted(str(page.relative_to(ROOT)) for page in ROOT.glob("docs/guides/*.md") if ".zh-CN" not in page.name)]
 
@@ -68,9 +70,13 @@ class Shell:
     def task(self):
         """One that can be cancelled: adding two members takes longer than asking for it."""
         instance = self.instance("etcd-abcd1234")
-        cetcd(self.server, "resize", instance, "1")
-        cetcd(self.server, "resize", instance, "3", "--no-wait")
+        cetcd(self.server, "resize", instance, "5", "--no-wait")
         return next(task["TaskID"] for task in cetcd(self.server, "tasks", instance, "--output", "json") if task["LifeState"] == "process")
+
+    def serial(self):
+        """The serial number of a certificate issued for the user `app`."""
+        issued = cetcd(self.server, "credentials", "list", self.instance("etcd-abcd1234"), "--output", "json")
+        return next(certificate["SerialNumber"] for certificate in issued if certificate["CommonName"] == "app")
 
     def prometheus(self):
         return cetcd(self.server, "prometheus", "list", "--output", "json")[0]["PrometheusId"]
@@ -78,6 +84,7 @@ class Shell:
     def type(self, line):
         line = re.sub(r"\betcd-(abcd1234|bbbb2222)\b", lambda example: self.instance(example[0]), line)
         line = re.sub(r"\bTASK\b", lambda _: self.task(), line)
+        line = re.sub(r"\bSERIAL\b", lambda _: self.serial(), line)
         line = re.sub(r"\bprom-abcd1234\b", lambda _: self.prometheus(), line)
         line = line.replace("127.0.0.1:8379", self.server.host).replace("/elsewhere", f"{self.home}/elsewhere").replace("=…", "=correct-horse")
         line = line.replace("VERSION", version_to_test())
@@ -102,6 +109,7 @@ class Shell:
 def shell():
     folder, _ = found()
     settings = {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus" if folder else ""}
+    settings |= {"CETCD_INTERNET_ADDRESS": "127.255.0.1", "CETCD_INTERNET_PORTS": f"{(port := free_port())}-{port}"}
     with alertmanager() as url:
         server = Server({**settings, "CETCD_ALERTS_ALERTMANAGER": url})
         try:
@@ -117,8 +125,8 @@ def shell():
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("page", PAGES)
 def test_every_command_works_as_it_stands(shell, page):
-    if page != "README.md":
-        shell.type(". .cetcd/env.sh")
+    if ENVIRONMENT not in commands(page):
+        shell.type(ENVIRONMENT)
     for language, text in blocks(page):
         if language == "yaml":  # its first line names the file
             (shell.home / text.split()[1]).write_text(text)
@@ -129,16 +137,16 @@ def test_every_command_works_as_it_stands(shell, page):
 
 
 def test_the_python_program_makes_an_instance(shell):
-    program, = (text for language, text in blocks("README.md") if language == "python")
-    shell.type(". .cetcd/env.sh")
+    program, = (text for language, text in blocks(SDKS) if language == "python")
+    shell.type(ENVIRONMENT)
     (shell.home / "program.py").write_text(program.replace("127.0.0.1:8379", shell.server.host))
     assert re.match(r"etcd-\w{8} https://127\.", shell.type("python program.py"))
 
 
 def test_the_go_program_lists_instances(shell):
     prepared("go")
-    program, = (text for language, text in blocks("README.md") if language == "go")
-    shell.type(". .cetcd/env.sh")
+    program, = (text for language, text in blocks(SDKS) if language == "go")
+    shell.type(ENVIRONMENT)
     (shell.home / "main.go").write_text(program.replace("127.0.0.1:8379", shell.server.host))
     # With the caches of whoever runs the tests.
     go = f"HOME={shlex.quote(os.environ['HOME'])} GOFLAGS=-mod=readonly go"
@@ -164,7 +172,19 @@ def test_keys_move_in_from_another_etcd(own_server, version, tmp_path):
 
 
 def test_both_languages_have_the_same_commands_and_programs():
+    files = lambda page: [(language, re.sub(r" +# .*", "", text)) for language, text in blocks(page) if language != "sh"]
     for page in PAGES:
-        assert commands(page.replace(".md", ".zh-CN.md")) == commands(page)
-    programs = lambda page: [text for language, text in blocks(page) if language in ("python", "go")]
-    assert programs("README.zh-CN.md") == programs("README.md")
+        chinese = page.replace(".md", ".zh-CN.md")
+        assert commands(chinese) == commands(page)
+        assert files(chinese) == files(page)
+
+
+@pytest.mark.parametrize("page", [page for page in [*PAGES, "docs/behind-a-proxy.md"] if "toml" in dict(blocks(page))])
+def test_the_settings_in_a_guide_are_valid(page, tmp_path):
+    for language, text in blocks(page):
+        if language == "toml":
+            (tmp_path / "cetcd.toml").write_text(text)
+            # This command loads and validates the settings, and contacts none of the addresses in them.
+            command = [BINARY, "--data-dir", tmp_path, "versions", "--config", "cetcd.toml", "import", "no-such-bundle"]
+            done = subprocess.run(command, cwd=tmp_path, env={"HOME": str(tmp_path)}, capture_output=True, text=True, check=False)
+            assert "no-such-bundle" in done.stderr, done.stderr
