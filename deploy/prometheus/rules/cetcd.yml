@@ -29,16 +29,16 @@ groups:
         for: 2m
         labels: { severity: critical }
         annotations:
-          summary: "The service cetcd does not answer."
-          description: "Clusters go on without it, but nothing restarts, backs up or changes them. Start `cetcd serve` again."
+          summary: "cetcd is not responding."
+          description: "Clusters keep serving, but they are not being repaired, backed up or changed. Check the service's log, and start `cetcd serve` again."
           runbook: "docs/runbooks.md#cetcddown"
       - alert: CetcdStoreNotWritable
         expr: cetcd_store_writable == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The service cannot store changes."
-          description: "Members that end are started again, but nothing can be changed, backed up or replaced. `/readyz` is not 200, and the log of `cetcd serve` names the file and the reason: a full or read-only disk, another process that holds the lock, or a file that was deleted."
+          summary: "cetcd cannot write to its metadata store."
+          description: "Crashed members are still restarted, but changes, backups and member replacements are blocked. `/readyz` fails, and the log of `cetcd serve` gives the cause. Look for a full or read-only disk, another process that has locked the store, or a deleted file."
           runbook: "docs/runbooks.md#cetcdstorenotwritable"
       - alert: CetcdBackupOverdue
         expr: cetcd:backup_overdue:seconds > 3600
@@ -46,52 +46,52 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "A backup of {{ $labels.instance }} is {{ $value | humanizeDuration }} overdue."
-          description: "`cetcd snapshot list {{ $labels.instance }}` shows the failures: the storage has to be reachable and have space, and a member has to serve."
+          description: "Run `cetcd snapshot list {{ $labels.instance }}` to see the errors. Check that the backup storage is reachable and has space, and that at least one member is healthy."
           runbook: "docs/runbooks.md#cetcdbackupoverdue"
       - alert: CetcdBackupUnproved
         expr: cetcd:backup_unproved:seconds > 86400
         for: 1h
         labels: { severity: warning }
         annotations:
-          summary: "No backup of {{ $labels.instance }} of the last day passed a restore test."
-          description: "A restore test is overdue. The service's log says why it could not be tried."
+          summary: "No backup of {{ $labels.instance }} from the last day has passed a restore test."
+          description: "A restore test is overdue. Check the service's log to see why it could not run."
           runbook: "docs/runbooks.md#cetcdbackupunproved"
       - alert: CetcdBackupDoesNotRestore
         expr: increase(cetcd_backup_restore_tests_total{outcome="failure"}[1d]) > 0
         labels: { severity: critical }
         annotations:
-          summary: "A backup did not restore."
-          description: "`cetcd get` of each instance tells which under BackupsProved. Do not upgrade or shrink that cluster."
+          summary: "A backup failed its restore test."
+          description: "Run `cetcd status` to find the instance whose BackupsProved condition is failing. Do not upgrade or shrink that instance until a new backup has passed its test."
           runbook: "docs/runbooks.md#cetcdbackupdoesnotrestore"
       - alert: CetcdBackupsFail
         expr: increase(cetcd_backup_snapshots_total{outcome="failure"}[1h]) > 3
         labels: { severity: warning }
         annotations:
-          summary: "Backups failed {{ $value | humanize }} times in an hour."
-          description: "The storage has to be reachable and have space."
+          summary: "Backups failed {{ $value | humanize }} times in the last hour."
+          description: "Run `cetcd status` to find the affected instances. Check that the backup storage is reachable and has space."
           runbook: "docs/runbooks.md#cetcdbackupsfail"
       - alert: CetcdCertificateEnds
         expr: cetcd:certificate_left:seconds < 604800
         for: 1h
         labels: { severity: critical }
         annotations:
-          summary: "A certificate of {{ $labels.instance }} ends in {{ $value | humanizeDuration }}."
-          description: "Certificates are renewed at two thirds of their life. `cetcd get {{ $labels.instance }}` says why this one was not."
+          summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
+          description: "cetcd should have renewed it after two thirds of its lifetime. Run `cetcd get {{ $labels.instance }}` to see why it did not."
           runbook: "docs/runbooks.md#cetcdcertificateends"
       - alert: CetcdActionsFail
         expr: cetcd:actions_failed:increase15m > 10
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "What the service does to clusters fails again and again."
-          description: "`cetcd get` of each instance tells why under Reconciled."
+          summary: "cetcd's operations on clusters are failing repeatedly."
+          description: "Run `cetcd status` to find the affected instances. Their Reconciled condition shows the error."
           runbook: "docs/runbooks.md#cetcdactionsfail"
       - alert: CetcdPanicked
         expr: increase(cetcd_api_handler_panics_total[1h]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "A request made the service fail by a fault of its own."
-          description: "Its log has the request's ID. Report it."
+          summary: "An API request triggered a bug in cetcd."
+          description: "Find the panic and its request ID in the service's log, and report the bug."
           runbook: "docs/runbooks.md#cetcdpanicked"
       - alert: CetcdDiskNearlyFull
         expr: cetcd:disk_left:ratio < 1
@@ -99,20 +99,20 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The file system of {{ $labels.path }} is nearly full."
-          description: "Members end when they cannot write. `du -xh --max-depth=3 {{ $labels.path }} | sort -h | tail` shows what takes the space."
+          description: "Members crash if they cannot write. Free some space or enlarge the file system. `du -xh --max-depth=3 {{ $labels.path }} | sort -h | tail` lists the largest directories."
           runbook: "docs/runbooks.md#cetcddisknearlyfull"
       - alert: CetcdEndpointFull
         expr: cetcd:endpoint_connections:ratio > 0.9
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "The endpoint of {{ $labels.instance }} has {{ $value | humanizePercentage }} of the connections that it may have."
-          description: "New clients are refused soon. Let clients share connections, or raise `limits.connections_per_instance`."
+          summary: "The endpoint of {{ $labels.instance }} is at {{ $value | humanizePercentage }} of its connection limit."
+          description: "New clients will soon be refused. Make clients reuse their connections, or raise `limits.connections_per_instance`."
           runbook: "docs/runbooks.md#cetcdendpointfull"
       - alert: CetcdEndpointRefuses
         expr: increase(cetcd_endpoint_connections_denied_total{reason="too_many"}[5m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "The endpoint of {{ $labels.instance }} refuses connections: there are too many."
-          description: "`cetcd get {{ $labels.instance }}` says more under ConnectionsLeft."
+          summary: "The endpoint of {{ $labels.instance }} is at its connection limit and is refusing clients."
+          description: "Run `cetcd get {{ $labels.instance }}` and read the ConnectionsLeft condition. Make clients reuse their connections, or raise `limits.connections_per_instance`."
           runbook: "docs/runbooks.md#cetcdendpointrefuses"

@@ -41,86 +41,86 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "Member {{ $labels.member }} of {{ $labels.instance }} is not read."
-          description: "A dead member is restarted by itself. Where this lasts, `cetcd get {{ $labels.instance }}` says why."
+          summary: "Member {{ $labels.member }} of {{ $labels.instance }} is down or cannot be scraped."
+          description: "cetcd restarts a crashed member automatically. If the alert persists, run `cetcd status {{ $labels.instance }}` to see the cause."
           runbook: "docs/runbooks.md#etcdmemberdown"
       - alert: EtcdQuorumLost
         expr: etcd:members_up:ratio <= 0.5
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Not more than half of the members of {{ $labels.instance }} are read: nothing can be written."
-          description: "Bring their machines or disks back, or ask RecoverEtcdInstance with DryRun what going on would keep."
+          summary: "At least half of the members of {{ $labels.instance }} are down or cannot be scraped."
+          description: "Without quorum, all writes fail. Bring back the failed machines or disks. If they are gone for good, `cetcd recover {{ $labels.instance }}` shows what a recovery would keep, without changing anything."
           runbook: "docs/runbooks.md#etcdquorumlost"
       - alert: EtcdNoLeader
         expr: etcd_server_has_leader{job="etcd"} == 0
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Member {{ $labels.member }} of {{ $labels.instance }} knows no leader."
-          description: "It serves no client. Look at the network between the members and at the others' state."
+          summary: "Member {{ $labels.member }} of {{ $labels.instance }} has no leader."
+          description: "The member cannot serve clients. Check the other members with `cetcd members {{ $labels.instance }}`, and check the network between them."
           runbook: "docs/runbooks.md#etcdnoleader"
       - alert: EtcdLeaderFlaps
         expr: etcd:leader_changes:increase1h > 3
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "The leader of {{ $labels.instance }} changed {{ $value | humanize }} times in an hour."
-          description: "Elections follow from slow disks, a busy processor or a broken network. A change that was asked for moves the leader too."
+          summary: "The leader of {{ $labels.instance }} changed {{ $value | humanize }} times in the last hour."
+          description: "Look for slow disks, CPU overload or network problems. Planned changes, such as upgrades and restarts, also move the leader."
           runbook: "docs/runbooks.md#etcdleaderflaps"
       - alert: EtcdQuotaAt65
         expr: etcd:quota_used:ratio >= 0.65
         for: 5m
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its backend quota."
-          description: "Delete keys and let automatic compaction run."
+          summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
+          description: "Delete keys that you no longer need, and check that automatic compaction is enabled."
           runbook: "docs/runbooks.md#etcdquotaat65"
       - alert: EtcdQuotaAt75
         expr: etcd:quota_used:ratio >= 0.75
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its backend quota."
-          description: "Delete keys and let automatic compaction run; a larger DiskSize means a larger quota."
+          summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
+          description: "Delete keys that you no longer need, and check that automatic compaction is enabled. To raise the quota, up to 8 GiB, run `cetcd settings {{ $labels.instance }} --disk-size GB`."
           runbook: "docs/runbooks.md#etcdquotaat75"
       - alert: EtcdQuotaAt85
         expr: etcd:quota_used:ratio >= 0.85
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its backend quota."
-          description: "At the whole of it nothing can be written. Delete keys now."
+          summary: "{{ $labels.member }} has used {{ $value | humanizePercentage }} of its database quota."
+          description: "Writes fail when the quota is reached. Delete keys now, or raise the quota with `cetcd settings {{ $labels.instance }} --disk-size GB`. The maximum quota is 8 GiB."
           runbook: "docs/runbooks.md#etcdquotaat85"
       - alert: EtcdSlowFsync
         expr: etcd:wal_fsync_seconds:p99 > 0.5
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.member }} takes {{ $value | humanizeDuration }} to write its log to the disk."
-          description: "etcd wants 10 ms at the 99th percentile. Give it a faster disk, or move what else writes to it."
+          summary: "The p99 WAL fsync latency of {{ $labels.member }} is {{ $value | humanizeDuration }}."
+          description: "etcd recommends less than 10 ms. Use a faster disk, or move other workloads off this disk."
           runbook: "docs/runbooks.md#etcdslowfsync"
       - alert: EtcdSlowCommit
         expr: etcd:backend_commit_seconds:p99 > 0.25
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.member }} takes {{ $value | humanizeDuration }} to commit its database."
-          description: "etcd wants 25 ms at the 99th percentile. Give it a faster disk, or move what else writes to it."
+          summary: "The p99 backend commit latency of {{ $labels.member }} is {{ $value | humanizeDuration }}."
+          description: "etcd recommends less than 25 ms. Use a faster disk, or move other workloads off this disk."
           runbook: "docs/runbooks.md#etcdslowcommit"
       - alert: EtcdPeersFar
         expr: etcd:peer_round_trip_seconds:p99 > 0.15
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.member }} reaches its peers in {{ $value | humanizeDuration }}."
-          description: "Look for a busy or broken network, or a busy processor, between the members."
+          summary: "The p99 round-trip time from {{ $labels.member }} to its peers is {{ $value | humanizeDuration }}."
+          description: "Look for network congestion or packet loss between the members, and for CPU overload."
           runbook: "docs/runbooks.md#etcdpeersfar"
       - alert: EtcdFragmented
         expr: etcd:reclaimable:bytes * (etcd:reclaimable:ratio >= bool 0.45) > 100000000
         for: 26h
         labels: { severity: info }
         annotations:
-          summary: "{{ $labels.member }} holds {{ $value | humanize1024 }}B of free pages."
-          description: "Members are defragmented in the maintenance window (`maintenance.window`), while all is well; it passed without that."
+          summary: "The database of {{ $labels.member }} has {{ $value | humanize1024 }}B of unused space."
+          description: "The member was not defragmented in the last maintenance window (`maintenance.window`). cetcd does this only while the instance is healthy. Run `cetcd defrag {{ $labels.instance }}` to do it now."
           runbook: "docs/runbooks.md#etcdfragmented"
