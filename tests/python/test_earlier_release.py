@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 from support.changes import SteadyWriter, change, until_idle, window_in
 from support.clients import Sdk
+from support.command import cetcd
 from support.earlier import KEYS, VERSION, Earlier, snapshots
 from support.etcd import Client
 from support.life import credentials_of, described, wait_until_running
@@ -23,13 +24,14 @@ def earlier():
         pytest.skip(f"no etcd {VERSION} here: scripts/versions {VERSION}")
     server = Earlier(ARCHIVE, {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_MAINTENANCE_WINDOW": window_in(2)})
     try:
+        assert server.store_schema() == 1
         server.start_data_plane()
         yield server
     finally:
         server.end()
 
 
-@pytest.mark.timeout(400)  # it rolls nine members twice; each of its waits has a limit of its own
+@pytest.mark.timeout(900)  # it rolls nine members twice; each of its waits has a limit of its own
 def test_instances_of_the_earlier_release_go_on_are_healed_and_rolled_without_a_failed_put(earlier, tmp_path):
     before = _running(earlier)
     assert len(before) == 1 + 3 + 5 + 1, "one, three and five members and an endpoint"
@@ -75,6 +77,16 @@ def _go_on(earlier, prometheus, before, tmp_path):
         writer.nothing_lost()
     until("metrics are read by a certificate for nothing else", lambda: reads() == "by the proxy", 30)
     _restarted_for_a_release(earlier, api, found, certificates)
+    _old_backups_restore(earlier, api, found, certificates[1])
+
+
+def _old_backups_restore(server, api, found, certificates):
+    for instance in found.values():
+        cetcd(server, "snapshot", "verify", instance, "before")
+    until_idle(api, found[1])
+    cetcd(server, "snapshot", "restore", found[1], "before", "--replace")
+    with Client(described(api, found[1])["Endpoint"], certificates) as client:
+        assert client.prefix("before/") == KEYS and client.prefix("steady/") == {}
 
 
 def _watched(server, api, prometheus, instance, jobs):

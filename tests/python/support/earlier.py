@@ -3,9 +3,12 @@
 `python -m support.earlier keep BINARY FILE` makes such an archive with that release's binary (PYTHONPATH=tests/python).
 A test unpacks it elsewhere and starts the same processes, as if that release had started them there."""
 
+import contextlib
 import json
 import os
+import shutil
 import socket
+import sqlite3
 import subprocess
 import sys
 import tarfile
@@ -26,6 +29,7 @@ KEYS = {f"before/{number:03}": f"written under the earlier release, {number}" fo
 # Written out in command lines, environments and files, and named differently on each machine.
 DATA, ETCD = "@DATA_DIR@", "@VERSIONS_DIR@"
 COMMANDS = "commands.json"
+LONG_LIVED = {"CETCD_CERTIFICATES_LEAF_DAYS": "36500", "CETCD_CERTIFICATES_AUTHORITY_DAYS": "36501"}
 
 
 class Earlier(Server):
@@ -37,6 +41,14 @@ class Earlier(Server):
             packed.extractall(self.home, filter="fully_trusted")  # modes and holes as they were; it is our own
         self.commands = json.loads((self.home / COMMANDS).read_text())
         self.started = []
+
+    def store_schema(self):
+        """The schema version of the archived store. It is read from a copy, because opening a store checkpoints its WAL."""
+        with tempfile.TemporaryDirectory() as folder:
+            for file in self.data_dir.glob("cetcd.db*"):
+                shutil.copy(file, folder)
+            with contextlib.closing(sqlite3.connect(Path(folder, "cetcd.db"))) as store:
+                return store.execute("PRAGMA user_version").fetchone()[0]
 
     def start_data_plane(self):
         """Starts what ran, by the command lines of that release."""
@@ -74,14 +86,13 @@ def _put(home, text):
 
 def _taken(home, text):
     """The reverse."""
-    return text.replace(str(home.data_dir), DATA).replace(str(VERSIONS), ETCD)
+    return text.replace(str(home.data_dir), DATA).replace(home.settings.get("CETCD_ETCD_VERSIONS_DIR", str(VERSIONS)), ETCD)
 
 
 def keep(binary, archive):
     """Makes instances of one, three and five members with `binary`, and packs what is there once the machine stops."""
     server.BINARY = Path(binary).resolve()
-    home = Server({"CETCD_CERTIFICATES_LEAF_DAYS": "36500", "CETCD_CERTIFICATES_AUTHORITY_DAYS": "36501",
-                   "CETCD_RUNTIME_ADDRESS_BLOCK": str(BLOCK)})
+    home = Server({**LONG_LIVED, "CETCD_RUNTIME_ADDRESS_BLOCK": str(BLOCK)})
     try:
         home.start()
         for size in (1, 3, 5):
@@ -93,13 +104,7 @@ def keep(binary, archive):
             api = Sdk(home)
             api.call("CreateEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "before"})
             until("its snapshot is there", lambda api=api, instance=instance: snapshots(api, instance) == ["before"], 60)
-        home.stop()
-        commands = [_command(home, process) for process in home.data_plane()]
-        for process in home.data_plane():
-            process.kill()
-        until("nothing runs", lambda: not home.data_plane(), 10)
-        (home.home / COMMANDS).write_text(json.dumps(commands, indent=1))
-        _pack(home, archive)
+        pack(home, archive)
     finally:
         processes.end_all(home.data_dir)
 
@@ -114,15 +119,23 @@ def _command(home, process):
     return {"argv": argv, "environment": kept, "place": _taken(home, os.readlink(f"/proc/{process.pid}/cwd"))}
 
 
-def _pack(home, archive):
-    """With holes as holes: a write-ahead log is 64 MB, most of it nothing. Logs and sockets stay out."""
-    left_out = [f"--exclude={name}" for name in ("*.log", "*.log.*", "*.sock", "audit.log*", "api.url", "serve.lock")]
+def pack(home, archive, *more):
+    """Stops everything and archives the data directory, the command lines and the files `more`.
+
+    The archive is sparse, because a WAL file is 64 MB of mostly zeros. Process logs and sockets are left out."""
+    home.stop()
+    commands = [_command(home, process) for process in home.data_plane()]
+    for process in home.data_plane():
+        process.kill()
+    until("nothing runs", lambda: not home.data_plane(), 10)
+    (home.home / COMMANDS).write_text(json.dumps(commands, indent=1))
+    left_out = [f"--exclude={name}" for name in ("*/log/*", "*.sock", "api.url", "serve.lock")]
     for path in home.data_dir.rglob("*"):
         if path.is_socket():
             with socket.socket(socket.AF_UNIX):
                 path.unlink()
     subprocess.run(["tar", "--sparse", "--sort=name", "--owner=0", "--group=0", "--numeric-owner", *left_out,
-                    "-cJf", str(Path(archive).resolve()), "data", COMMANDS], cwd=home.home, check=True)
+                    "-cJf", str(Path(archive).resolve()), "data", COMMANDS, *more], cwd=home.home, check=True)
 
 
 if __name__ == "__main__":

@@ -1,0 +1,41 @@
+"""Nothing that a release offered may disappear. fixtures/interface-*.txt are the releases' baselines."""
+
+import contextlib
+from pathlib import Path
+
+import pytest
+from support.interface import breaks, describe, from_text, metrics
+from support.waiting import until
+
+BASELINES = sorted((Path(__file__).parent / "fixtures").glob("interface-*.txt"))
+RELEASED = "command cetcd get: --wide argument1\nrequired by command cetcd get: argument1\napi cetcd Etcd: Size=integer\n"
+
+
+@pytest.fixture(scope="module")
+def current(server):
+    return describe(server)
+
+
+@pytest.mark.parametrize("baseline", BASELINES, ids=lambda path: path.stem)
+def test_released_interface_is_still_offered(server, current, baseline):
+    released = from_text(baseline.read_text())
+    with contextlib.suppress(AssertionError):  # missing metrics are named below
+        until("every metric is collected", lambda: set(released["metrics"]) <= set(metrics(server)), 60)
+    found = breaks(released, current | {"metrics": metrics(server)})
+    assert not found, "\n".join(found)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "found"),
+    [
+        ("--wide", "--wide --new", []),
+        ("required by command cetcd get: argument1\n", "", []),
+        ("--wide ", "", ["command cetcd get: --wide was removed or changed"]),
+        ("--wide", "--wide=", ["command cetcd get: --wide was removed or changed"]),
+        ("Size=integer", "Size=string", ["api cetcd Etcd: Size=integer was removed or changed"]),
+        ("cetcd Etcd", "cetcd Cluster", ["api cetcd Etcd was removed"]),
+        ("get: argument1", "get: argument1 --wide", ["command cetcd get: --wide became required"]),
+    ],
+)
+def test_only_breaking_changes_are_reported(old, new, found):
+    assert breaks(from_text(RELEASED), from_text(RELEASED.replace(old, new))) == found
