@@ -43,7 +43,7 @@ codes! {
         "The request `Authorization` header does not conform to tencentcloud standards.",
         "请求头部的 Authorization 不符合标准。";
     AuthFailureInvalidSecretId = "AuthFailure.InvalidSecretId",
-        "The SecretId is not of a kind that may call the API.", "密钥非法（不是云 API 密钥类型）。";
+        "The SecretId is not an API key.", "密钥非法（不是云 API 密钥类型）。";
     AuthFailureMfaFailure = "AuthFailure.MFAFailure", "The multi-factor check failed.", "MFA 错误。";
     AuthFailureSecretIdNotFound = "AuthFailure.SecretIdNotFound",
         "The SecretId is not found, please ensure that your SecretId is correct.",
@@ -60,11 +60,11 @@ codes! {
         "The request would have succeeded; it was a dry run.", "DryRun 操作，代表请求将会是成功的。";
     FailedOperation = "FailedOperation", "The operation failed.", "操作失败。";
     FailedOperationResourceExistAlready = "FailedOperation.ResourceExistAlready",
-        "The resource exists already.", "资源已存在。";
+        "The resource already exists.", "资源已存在。";
     InternalError = "InternalError",
         "An internal error has occurred. Retry your request, but if the problem persists, contact us.",
         "内部错误，请重试；如果问题仍然存在，请联系我们。";
-    InternalErrorDbRecordNotFound = "InternalError.DbRecordNotFound", "The record is not found.", "记录未找到。";
+    InternalErrorDbRecordNotFound = "InternalError.DbRecordNotFound", "The record was not found.", "记录未找到。";
     InternalErrorUnexpectedInternal = "InternalError.UnexpectedInternal",
         "An unexpected internal error has occurred.", "内部错误。";
     InvalidAction = "InvalidAction", "The action does not exist.", "接口不存在。";
@@ -75,9 +75,9 @@ codes! {
         "The multipart format of the request body is not valid.", "请求 body 的 multipart 格式错误。";
     IpInBlacklist = "IpInBlacklist", "The IP address is on the deny list.", "IP 地址在黑名单中。";
     IpNotInWhitelist = "IpNotInWhitelist", "The IP address is not on the allow list.", "IP 地址不在白名单中。";
-    LimitExceeded = "LimitExceeded", "A quota is exceeded.", "超过配额限制。";
+    LimitExceeded = "LimitExceeded", "A quota has been exceeded.", "超过配额限制。";
     LimitExceededQuotaEtcdLimit = "LimitExceeded.QuotaEtcdLimit",
-        "The quota of etcd instances is reached.", "etcd 配额达到限制。";
+        "The etcd instance quota has been reached.", "etcd 配额达到限制。";
     MissingParameter = "MissingParameter", "The request is missing a required parameter.", "缺少参数。";
     NoSuchProduct = "NoSuchProduct", "The product does not exist.", "产品不存在。";
     NoSuchVersion = "NoSuchVersion", "The specified api version does not exist.", "接口版本不存在。";
@@ -97,9 +97,9 @@ codes! {
     ResourceNotFound = "ResourceNotFound", "The resource does not exist.", "资源不存在。";
     ResourceUnavailable = "ResourceUnavailable", "The resource is unavailable.", "资源不可用。";
     ResourceUnavailablePrometheusStatusError = "ResourceUnavailable.PrometheusStatusError",
-        "The status of Prometheus is abnormal.", "Prometheus 状态异常。";
+        "The Prometheus instance is not healthy.", "Prometheus 状态异常。";
     ResponseSizeLimitExceeded = "ResponseSizeLimitExceeded", "The response exceeds the size limit.", "返回包超过限制大小。";
-    ServiceUnavailable = "ServiceUnavailable", "The service is unavailable at present.", "当前服务暂时不可用。";
+    ServiceUnavailable = "ServiceUnavailable", "The service is temporarily unavailable.", "当前服务暂时不可用。";
     UnauthorizedOperation = "UnauthorizedOperation", "The operation is not authorized.", "未授权操作。";
     UnauthorizedOperationCamNoAuth = "UnauthorizedOperation.CamNoAuth",
         "CAM does not authorize the operation.", "CAM 未授权。";

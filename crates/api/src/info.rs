@@ -286,7 +286,7 @@ impl FieldInfo {
 /// The field that every response ends with. Response types leave it out: the envelope writes it.
 pub const REQUEST_ID: FieldInfo = FieldInfo::new::<String>(
     "RequestId",
-    "Unique ID of the request, made by the server, present in every response.",
+    "Unique ID that the server assigns to the request. Every response includes it.",
     Usage::Out,
 )
 .example("51abd77d-f503-41e7-ab28-010083e02a78");
@@ -294,7 +294,7 @@ pub const REQUEST_ID: FieldInfo = FieldInfo::new::<String>(
 /// The parameter that every action has beside its own that changes something.
 pub const DRY_RUN: FieldInfo = FieldInfo::new::<Option<bool>>(
     "DryRun",
-    "Whether the request is only checked: nothing is changed, and where it would have succeeded the answer is the error DryRunOperation.",
+    "Checks the request without changing anything. If the request would have succeeded, the error code DryRunOperation is returned.",
     Usage::In,
 )
 .example("true");

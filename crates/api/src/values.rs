@@ -1,31 +1,31 @@
 //! Enumerations that requests use.
 
 enumeration! {
-    /// How an instance is billed. Recorded and answered; nothing is charged.
+    /// Billing mode of an instance. cetcd records it but collects no payment.
     ChargeType {
-        /// Paid by the hour, afterwards.
+        /// Billed by the hour, after use.
         PostpaidByHour = "POSTPAID_BY_HOUR",
-        /// Paid in advance, by the month.
+        /// Billed by the month, in advance.
         Prepaid = "PREPAID",
     }
 }
 
 enumeration! {
-    /// What happens when a prepaid period ends.
+    /// What happens when a prepaid period expires.
     RenewFlag {
-        /// The default: the user is notified and renews by hand.
+        /// The user is notified and renews manually. This is the default.
         NotifyAndManualRenew = "NOTIFY_AND_MANUAL_RENEW",
-        /// Renewed automatically.
+        /// The period renews automatically.
         NotifyAndAutoRenew = "NOTIFY_AND_AUTO_RENEW",
-        /// Not renewed, by the user's own choice, and not notified.
+        /// The user is not notified, and the period does not renew automatically.
         DisableNotifyAndManualRenew = "DISABLE_NOTIFY_AND_MANUAL_RENEW",
     }
 }
 
 enumeration! {
-    /// What etcd's automatic compaction goes by.
+    /// Mode of etcd's automatic compaction.
     AutoCompactionMode {
-        /// Keeps the history of a length of time. The document also writes `period`.
+        /// Keeps history for a length of time. The published API also spells it `period`.
         Periodic = "periodic" | "period",
         /// Keeps a number of revisions.
         Revision = "revision",
@@ -33,25 +33,25 @@ enumeration! {
 }
 
 enumeration! {
-    /// How far a step of a creation is.
+    /// State of a task step.
     StepState {
-        /// Not begun.
+        /// Not started.
         Pending = "pending",
-        /// Under way.
+        /// In progress.
         Running = "running",
-        /// Done.
+        /// Finished successfully.
         Success = "success",
-        /// Failed; `FailedMsg` says why.
+        /// Failed. `FailedMsg` gives the reason.
         Failed = "failed",
     }
 }
 
 enumeration! {
-    /// Which upgrades an instance gets without a request.
+    /// Which upgrades an instance gets automatically.
     AutoUpgrade {
-        /// None.
+        /// No automatic upgrades.
         Off = "off",
-        /// To new patches of its minor version.
+        /// Upgrades to new patch releases of the instance's minor version.
         Patch = "patch",
     }
 }

@@ -7,7 +7,7 @@ use crate::structures::{
 use crate::values::{AutoUpgrade, ChargeType};
 
 action! {
-    /// Changes attributes of an instance. What is left out stays as it is.
+    /// Changes the attributes of an instance. Omitted parameters are not changed.
     changes ModifyEtcdAttribute in "etcd" {
         access: Write on Instance("InstanceId"),
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
@@ -18,15 +18,15 @@ action! {
             "Name" name: Option<String> => length(1, 60), example("test");
             /// New description, at most 256 characters; newlines and tabs are allowed.
             "Description" description: Option<String> => length(0, 256), multiline(), example("example");
-            /// Password of etcd's user root, 1 to 72 characters that take at most 72 bytes, no control characters.
-            /// While authentication is off it is kept for when it is turned on.
+            /// Password of the etcd user root: 1 to 72 characters, at most 72 bytes, no control characters. If
+            /// authentication is off, the password is stored and takes effect when authentication is turned on.
             "Password" password: Option<String> => length(1, 72), sensitive(), example("123");
-            /// `true` turns etcd's authentication on, which takes a Password, now or before. `false` leaves it off, and is
-            /// refused where it is on: DisableEtcdAuth turns it off.
+            /// `true` turns on etcd authentication and requires a Password from this or an earlier request. `false`
+            /// leaves authentication off, and is refused if it is on. To turn it off, call DisableEtcdAuth.
             "EnableAuth" enable_auth: Option<bool> => example("false");
-            /// Whether deleting the instance deletes its backups too; they are kept unless this was set.
+            /// Whether to delete the backups when the instance is deleted. By default they are kept.
             "EnableDeleteCos" enable_delete_cos: Option<bool> => example("false");
-            /// IDs of the subnets that the members are to be in, 1 to 9.
+            /// IDs of 1 to 9 subnets to place the members in.
             "SubnetIds" subnet_ids: Option<Vec<String>> => items(1, 9), length(1, 64),
                 example("[\"subnet-roxjj71s\"]");
         }
@@ -37,8 +37,8 @@ action! {
 }
 
 action! {
-    /// Turns etcd's authentication off: every client that reaches the instance, with its certificate where it asks for one, reads and
-    /// writes everything. Users and roles stay.
+    /// Turns off etcd authentication. Any client that can connect (with a certificate, if the instance requires one)
+    /// can then read and write every key. Users and roles are kept.
     changes DisableEtcdAuth in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -54,7 +54,7 @@ action! {
 }
 
 action! {
-    /// Changes the configuration of an instance. What is left out stays as it is.
+    /// Changes the configuration of an instance. Omitted parameters are not changed.
     changes ModifyEtcdConfiguration in "etcd" {
         access: Write on Instance("InstanceId"),
         errors: [
@@ -64,15 +64,15 @@ action! {
         request: ModifyEtcdConfigurationRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// How etcd compacts its history by itself.
+            /// Settings for automatic history compaction.
             "AutoCompactionSettings" auto_compaction_settings: Option<EtcdAutoCompactionSettings>;
-            /// How the instance is monitored.
+            /// Monitoring settings.
             "MonitorSettings" monitor_settings: Option<EtcdMonitorSettings>;
-            /// How the instance is billed: PREPAID or POSTPAID_BY_HOUR.
+            /// Billing mode: PREPAID or POSTPAID_BY_HOUR.
             "ChargeType" charge_type: Option<ChargeType> => example("PREPAID");
-            /// Size of the machines and number of members.
+            /// CPU and memory per member, and the number of members.
             "InstanceConfig" instance_config: Option<InstanceConfig>;
-            /// Settings of a prepaid instance (ChargePrepaid in CreateEtcdInstance).
+            /// Prepaid billing settings. CreateEtcdInstance calls this parameter ChargePrepaid.
             "PrepaidConfig" prepaid_config: Option<ChargePrepaidConfig>;
         }
         response: ModifyEtcdConfigurationResponse {}
@@ -82,8 +82,8 @@ action! {
 }
 
 action! {
-    /// Changes storage, names of the server certificate, and etcd's own limits and times. What is left out stays as it is.
-    /// Members are restarted one after another where that takes it.
+    /// Changes the disk size, the names in the server certificate, and etcd's limits and timeouts. Omitted parameters
+    /// are not changed. If a change requires it, the members get a rolling restart.
     changes ModifyEtcdSettings in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -91,28 +91,31 @@ action! {
         request: ModifyEtcdSettingsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Storage of each member in GB, 1 to 32000. It never shrinks. A database takes half of it, at most 8 GiB.
+            /// Disk size per member in GB, 1 to 32000. It cannot be reduced. The database quota is half the disk size,
+            /// up to 8 GiB.
             "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("50");
-            /// Further domain names of the server certificate, separated by commas, in place of those before; empty for none.
+            /// Additional domain names for the server certificate, comma-separated. Replaces the current list. An empty
+            /// string clears it.
             "CustomDomains" custom_domains: Option<String> => format(Format::Domains), example("*.abc.com");
-            /// Further IP addresses of the server certificate, separated by commas, in place of those before; empty for none.
+            /// Additional IP addresses for the server certificate, comma-separated. Replaces the current list. An empty
+            /// string clears it.
             "CustomIPs" custom_ips: Option<String> => format(Format::IpAddresses), example("127.0.0.1");
-            /// The largest request that etcd takes, in bytes, 1024 to 10485760 (10 MiB).
+            /// Maximum size of an etcd request in bytes, 1024 to 10485760 (10 MiB).
             "MaxRequestBytes" max_request_bytes: Option<u64> => range(1024, 10_485_760), example("1572864");
-            /// How many operations a transaction may have, 1 to 10000.
+            /// Maximum number of operations in a transaction, 1 to 10000.
             "MaxTxnOps" max_txn_ops: Option<u64> => range(1, 10_000), example("128");
-            /// After how many entries of its log a member makes a raft snapshot, 1000 to 100000.
+            /// Number of log entries between Raft snapshots, 1000 to 100000.
             "SnapshotCount" snapshot_count: Option<u64> => range(1000, 100_000), example("10000");
-            /// Between two heartbeats of the leader, in milliseconds, 10 to 10000.
+            /// Interval between leader heartbeats in milliseconds, 10 to 10000.
             "HeartbeatInterval" heartbeat_interval: Option<u64> => range(10, 10_000), example("100");
-            /// After how long without a heartbeat members elect another leader, in milliseconds: five times
-            /// HeartbeatInterval to 50000.
+            /// Time in milliseconds without a heartbeat before the members elect a new leader. Must be at least five
+            /// times HeartbeatInterval and at most 50000.
             "ElectionTimeout" election_timeout: Option<u64> => range(50, 50_000), example("1000");
-            /// The time of each day at which upkeep may disturb a little, such as `02:00-05:00 Asia/Shanghai`; in UTC unless a
-            /// time zone follows. Empty for the service's window.
+            /// Daily window for maintenance that may briefly affect clients, such as `02:00-05:00 Asia/Shanghai`. The
+            /// time zone defaults to UTC. An empty string selects the server's default window.
             "MaintenanceWindow" maintenance_window: Option<String> => length(0, 64), example("02:00-05:00");
-            /// `patch`: the instance is upgraded to the newest installed patch of its minor version, in its maintenance window
-            /// and after a restore test. `off`: only on request.
+            /// Automatic upgrades. `patch` upgrades the instance to the newest installed patch release of its minor
+            /// version, during its maintenance window and after a restore test. `off` upgrades only on request.
             "AutoUpgrade" auto_upgrade: Option<AutoUpgrade> => example("patch");
         }
         response: ModifyEtcdSettingsResponse {}
@@ -122,7 +125,8 @@ action! {
 }
 
 action! {
-    /// Tells what the members of an instance run with. While a change goes on: those that it has not come to yet.
+    /// Returns the configuration that the members are running with. During a change, returns the configuration of the
+    /// members that have not been updated yet.
     reads DescribeEtcdConfiguration in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -132,39 +136,39 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdConfigurationResponse {
-            /// Whether all that was asked for is in force.
+            /// Whether all requested changes have taken effect.
             "Applied" applied: bool => example("true");
-            /// Storage of each member in GB.
+            /// Disk size per member in GB.
             "DiskSize" disk_size: u64 => example("20");
-            /// How large a database may be, in bytes, before etcd takes no more writes.
+            /// Database quota in bytes. etcd rejects writes when the database exceeds it.
             "QuotaBytes" quota_bytes: u64 => example("8589934592");
-            /// Further domain names of the server certificate, separated by commas.
+            /// Additional domain names in the server certificate, comma-separated.
             "CustomDomains" custom_domains: String => example("*.abc.com");
-            /// Further IP addresses of the server certificate, separated by commas.
+            /// Additional IP addresses in the server certificate, comma-separated.
             "CustomIPs" custom_ips: String => example("127.0.0.1");
-            /// The largest request that etcd takes, in bytes.
+            /// Maximum size of an etcd request in bytes.
             "MaxRequestBytes" max_request_bytes: u64 => example("1572864");
-            /// How many operations a transaction may have.
+            /// Maximum number of operations in a transaction.
             "MaxTxnOps" max_txn_ops: u64 => example("128");
-            /// After how many entries of its log a member makes a raft snapshot.
+            /// Number of log entries between Raft snapshots.
             "SnapshotCount" snapshot_count: u64 => example("10000");
-            /// Between two heartbeats of the leader, in milliseconds.
+            /// Interval between leader heartbeats in milliseconds.
             "HeartbeatInterval" heartbeat_interval: u64 => example("100");
-            /// After how long without a heartbeat members elect another leader, in milliseconds.
+            /// Time in milliseconds without a heartbeat before the members elect a new leader.
             "ElectionTimeout" election_timeout: u64 => example("1000");
-            /// How etcd compacts its history by itself; absent where it does not.
+            /// Settings for automatic history compaction. Null if it is off.
             "AutoCompactionSettings" auto_compaction_settings: Option<EtcdAutoCompactionSettings>;
-            /// How clients reach the members.
+            /// TLS and client certificate settings.
             "SecuritySettings" security_settings: Option<EtcdSecuritySettings>;
             /// The desired number of members.
             "Size" size: u64 => example("3");
-            /// The subnets that members are to be in.
+            /// IDs of the subnets to place the members in.
             "SubnetIds" subnet_ids: Vec<String> => example("[\"subnet-abcd1234\"]");
-            /// The subnet of the endpoint.
+            /// ID of the subnet of the client endpoint.
             "ServiceSubnetId" service_subnet_id: String => example("subnet-abcd1234");
-            /// Its own maintenance window; empty where it has the service's.
+            /// Maintenance window of the instance. Empty if it uses the server's default window.
             "MaintenanceWindow" maintenance_window: String => example("02:00-05:00");
-            /// Whether it is upgraded without a request: `off` or `patch`.
+            /// Automatic upgrades: `off` or `patch`.
             "AutoUpgrade" auto_upgrade: AutoUpgrade => example("off");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -173,7 +177,7 @@ action! {
 }
 
 action! {
-    /// Turns deletion protection on: the instance cannot be deleted until it is off again.
+    /// Turns on deletion protection. The instance cannot be deleted while protection is on.
     changes EnableEtcdInstanceDeletionProtection in "etcd" {
         access: Write on Instance("InstanceId"),
         aliases: ["EnableETCDInstanceDeletionProtection"],
@@ -189,7 +193,7 @@ action! {
 }
 
 action! {
-    /// Turns deletion protection off.
+    /// Turns off deletion protection.
     changes DisableEtcdInstanceDeletionProtection in "etcd" {
         access: Destroy on Instance("InstanceId"),
         aliases: ["DisableETCDInstanceDeletionProtection"],
@@ -205,8 +209,8 @@ action! {
 }
 
 action! {
-    /// Pays for a prepaid instance for more months: from the end of its period, or from now where that is past. Nothing is
-    /// charged; the service keeps count.
+    /// Extends the prepaid period of an instance. The months are added to the end of the current period, or counted
+    /// from now if it has expired. cetcd records the renewal but collects no payment.
     changes RenewEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -214,11 +218,11 @@ action! {
         request: RenewEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// How many months, 1 to 36.
+            /// Number of months to add, 1 to 36.
             "Period" period: i64 => range(1, 36), example("1");
         }
         response: RenewEtcdInstanceResponse {
-            /// Until when it is paid for, RFC 3339 in UTC.
+            /// End of the extended period, RFC 3339 in UTC.
             "ExpiresAt" expires_at: String => example("2027-01-24T10:00:00Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Period":1}"#,
@@ -227,7 +231,7 @@ action! {
 }
 
 action! {
-    /// Tells how an instance is paid for, and when a prepaid period ends.
+    /// Returns the billing mode of an instance and the end of its prepaid period.
     reads DescribeEtcdCharge in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -237,13 +241,13 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdChargeResponse {
-            /// PREPAID or POSTPAID_BY_HOUR.
+            /// Billing mode: PREPAID or POSTPAID_BY_HOUR.
             "ChargeType" charge_type: String => example("PREPAID");
-            /// Months of a period; null where it is paid by the hour.
+            /// Length of the prepaid period in months. Null for hourly billing.
             "Period" period: Option<i64> => example("1");
-            /// How a period is renewed; null where it is paid by the hour.
+            /// Renewal mode. Null for hourly billing.
             "RenewFlag" renew_flag: Option<String> => example("NOTIFY_AND_AUTO_RENEW");
-            /// When the period ends or renews itself, RFC 3339 in UTC; null where it is paid by the hour.
+            /// When the prepaid period expires or renews automatically, RFC 3339 in UTC. Null for hourly billing.
             "ExpiresAt" expires_at: Option<String> => example("2027-01-24T10:00:00Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,

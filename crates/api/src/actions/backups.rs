@@ -3,8 +3,8 @@
 use crate::structures::{EtcdBackup, EtcdBackupPolicy, EtcdRestoreTarget, EtcdRestoreTransfer, Filter};
 
 action! {
-    /// Lists the backups of an instance, the newest first, with all that is known of them, and the policies that take
-    /// them. Also for an instance that was deleted, as long as there are backups of it.
+    /// Lists the backups of an instance in full detail, newest first, and its backup policies. Also works for a deleted
+    /// instance that still has backups.
     reads DescribeEtcdBackups in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -12,21 +12,22 @@ action! {
         request: DescribeEtcdBackupsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Conditions: name, state, policy; at most 10.
+            /// At most 10 filters. Filter names: name, state, policy.
             "Filters" filters: Option<Vec<Filter>> => items(0, 10), filter_names(&["name", "state", "policy"]);
-            /// How many backups to pass over, 0 unless given.
+            /// Number of backups to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// How many backups to answer with, at most 100; 0 or left out means 20.
+            /// Maximum number of backups to return, up to 100. If omitted or 0, the limit is 20.
             "Limit" limit: Option<u64> => range(0, 100), example("20");
         }
         response: DescribeEtcdBackupsResponse {
-            /// The backups of this page.
+            /// The backups on this page.
             "Backups" backups: Vec<EtcdBackup>;
-            /// How many backups there are that meet the conditions.
+            /// Total number of backups that match the filters.
             "TotalCount" total_count: u64 => example("1");
-            /// The policies.
+            /// The backup policies of the instance.
             "Policies" policies: Vec<EtcdBackupPolicy>;
-            /// The snapshot that is being brought for a restore of the instance; null where none is.
+            /// Download progress of the snapshot that is being restored to this instance. Null if no download is in
+            /// progress.
             "Restoring" restoring: Option<EtcdRestoreTransfer>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -35,19 +36,20 @@ action! {
 }
 
 action! {
-    /// Says which other accounts may make new instances of a snapshot. They need to know the instance's ID, the
-    /// snapshot's name and its region, see nothing else of the instance, and name all of the new one but its region.
-    /// The whole list is replaced; an empty one takes the permission back. What was begun with it goes on.
+    /// Sets which other accounts may create new instances from a snapshot. Those accounts need the instance ID, the
+    /// snapshot name and the region. They cannot see anything else about the instance, so they must specify the network
+    /// and size of the new instance themselves. The list replaces the previous one, and an empty list stops sharing.
+    /// Restores that have already started continue.
     changes ShareEtcdSnapshot in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: ShareEtcdSnapshotRequest {
-            /// ID of the instance that the snapshot is of.
+            /// ID of the instance that the snapshot was taken from.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the snapshot, 1 to 128 characters.
             "SnapshotName" snapshot_name: String => length(1, 128), example("test");
-            /// IDs of the accounts, all that may; at most 20.
+            /// IDs of all accounts that may use the snapshot, at most 20.
             "AccountIds" account_ids: Vec<String> => items(0, 20), length(1, 64), example("[\"100000000002\"]");
         }
         response: ShareEtcdSnapshotResponse {}
@@ -57,7 +59,8 @@ action! {
 }
 
 action! {
-    /// Deletes a snapshot, also one of an instance that was deleted. The data goes soon after the answer.
+    /// Deletes a snapshot, even if its instance has been deleted. The stored data is removed shortly after the call
+    /// returns.
     changes DeleteEtcdSnapshot in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -75,7 +78,7 @@ action! {
 }
 
 action! {
-    /// Deletes a policy. The snapshots that it took stay until they are deleted.
+    /// Deletes a backup policy. Its snapshots are kept until you delete them.
     changes DeleteEtcdSnapshotPolicy in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -93,8 +96,8 @@ action! {
 }
 
 action! {
-    /// Changes what a policy keeps beside the newest MaxBackupCount, and how many of its snapshots get a restore test. What is
-    /// left out stays as it is.
+    /// Changes which snapshots a policy keeps in addition to the newest MaxBackupCount, and how often it runs a restore
+    /// test. Omitted parameters are not changed.
     changes ModifyEtcdSnapshotRetention in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -104,13 +107,13 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the policy, 1 to 128 characters.
             "SnapshotPolicyName" snapshot_policy_name: String => length(1, 128), example("test");
-            /// Of so many hours the newest snapshot is kept, 0 to 1000.
+            /// Number of hourly snapshots to keep (the newest of each hour), 0 to 1000.
             "KeepHourly" keep_hourly: Option<u64> => range(0, 1000), example("24");
-            /// Of so many days (UTC) the newest snapshot is kept, 0 to 1000.
+            /// Number of daily snapshots to keep (the newest of each UTC day), 0 to 1000.
             "KeepDaily" keep_daily: Option<u64> => range(0, 1000), example("7");
-            /// Of so many weeks (from Monday, UTC) the newest snapshot is kept, 0 to 1000.
+            /// Number of weekly snapshots to keep (the newest of each week, starting on Monday in UTC), 0 to 1000.
             "KeepWeekly" keep_weekly: Option<u64> => range(0, 1000), example("4");
-            /// Every so many snapshots one is restored and compared, 0 to 1000; 0: none, 1: every one.
+            /// Runs a restore test on every Nth snapshot, 0 to 1000. 1 tests every snapshot, and 0 turns the tests off.
             "ProveEvery" prove_every: Option<u64> => range(0, 1000), example("1");
         }
         response: ModifyEtcdSnapshotRetentionResponse {}
@@ -120,9 +123,9 @@ action! {
 }
 
 action! {
-    /// Restores a snapshot: into its own instance, whose present data is backed up first and quarantined, or into a new
-    /// instance. Clients are let in once what was restored has been checked. Credentials stay; revisions go on from
-    /// far above those before, where the version has that, so that watchers notice.
+    /// Restores a snapshot in place or into a new instance. An in-place restore first backs up the current data, then
+    /// quarantines it. Clients can connect once the restored data has been verified. Credentials do not change. If the
+    /// etcd version supports it, the revision is raised far above the previous one so that watchers notice the restore.
     changes RestoreEtcdSnapshot in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -131,17 +134,19 @@ action! {
             ResourceInUse, ResourceNotFound,
         ],
         request: RestoreEtcdSnapshotRequest {
-            /// ID of the instance that the snapshot is of.
+            /// ID of the instance that the snapshot was taken from.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the snapshot, 1 to 128 characters.
             "SnapshotName" snapshot_name: String => length(1, 128), example("test");
-            /// The instance to be made from it; in place where left out, which only the instance's owner may.
+            /// The new instance to create from the snapshot. If omitted, the snapshot is restored in place, which only
+            /// the owner of the instance may do.
             "NewInstance" new_instance: Option<EtcdRestoreTarget>;
-            /// In place: do not back up first what is replaced, for example because it cannot be read any more.
+            /// Skips the backup of the current data before an in-place restore, for example because that data is
+            /// unreadable.
             "SkipBackup" skip_backup: Option<bool> => example("false");
         }
         response: RestoreEtcdSnapshotResponse {
-            /// ID of the instance that is restored: the same, or the new one.
+            /// ID of the instance being restored: the original instance or the new one.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","SnapshotName":"test"}"#,
@@ -150,7 +155,8 @@ action! {
 }
 
 action! {
-    /// Makes a restore test of a snapshot: it is read whole, restored into a member of its own and compared, soon after the answer.
+    /// Starts a restore test of a snapshot. Shortly after the call returns, the whole snapshot is read, restored into a
+    /// temporary etcd member and verified.
     changes VerifyEtcdSnapshot in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,

@@ -3,8 +3,9 @@
 use crate::structures::{EtcdCertificate, EtcdCredential};
 
 action! {
-    /// Issues a client certificate for a program: as a user of etcd, or without one, as clients of etcd's JSON gateway need
-    /// it where authentication is on. RevokeEtcdCertificate ends it before its time, RotateEtcdCredentials all of them.
+    /// Issues a client certificate for an application. The certificate can identify an etcd user or no user. Clients of
+    /// etcd's JSON gateway need one without a user when authentication is on. RevokeEtcdCertificate revokes one
+    /// certificate, and RotateEtcdCredentials invalidates all of them.
     changes IssueEtcdCertificate in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -12,18 +13,18 @@ action! {
         request: IssueEtcdCertificateRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The user of etcd that it is to stand for, at most 64 characters; none unless given.
+            /// The etcd user that the certificate identifies, at most 64 characters. Default: no user.
             "CommonName" common_name: Option<String> => length(0, 64), example("app");
-            /// For how many days it is to be good, 1 to 3650. It ends with its CA at the latest.
+            /// Validity in days, 1 to 3650. The certificate never outlives its CA.
             "Days" days: u64 => range(1, 3650), example("365");
         }
         response: IssueEtcdCertificateResponse {
-            /// The certificate, its private key, and the CAs that members' certificates are of. The key is kept nowhere:
-            /// this is the only answer that has it.
+            /// The certificate, its private key, and the CA certificates for verifying the members. The private key is
+            /// not stored and is returned only this once.
             "Credential" credential: EtcdCredential;
-            /// Its serial number, in hexadecimal digits.
+            /// Serial number of the certificate, in hexadecimal.
             "SerialNumber" serial_number: String => example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
-            /// When it ends.
+            /// When the certificate expires.
             "ExpiresAt" expires_at: String => example("2027-12-23T10:54:12Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","CommonName":"app","Days":365}"#,
@@ -32,7 +33,7 @@ action! {
 }
 
 action! {
-    /// Lists the certificates that IssueEtcdCertificate issued and that have not long ended.
+    /// Lists the certificates issued by IssueEtcdCertificate, including recently expired ones.
     reads DescribeEtcdCertificates in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -51,9 +52,9 @@ action! {
 }
 
 action! {
-    /// Revokes a certificate that IssueEtcdCertificate issued. Once its state is `revoked`, members refuse it. Whose certificate
-    /// a connection uses cannot be seen from outside, so all connections through the instance's endpoint from before end within
-    /// seconds, and clients connect again. Connections that go to a member directly last until that member restarts.
+    /// Revokes a certificate issued by IssueEtcdCertificate. Members reject it once its state is `revoked`. The
+    /// endpoint cannot see which certificate a connection uses, so it closes all existing connections within seconds,
+    /// and clients reconnect. Direct connections to a member stay open until that member restarts.
     changes RevokeEtcdCertificate in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -61,13 +62,14 @@ action! {
         request: RevokeEtcdCertificateRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The certificate's serial number, in hexadecimal digits.
+            /// Serial number of the certificate, in hexadecimal.
             "SerialNumber" serial_number: String => length(1, 64), example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
         }
         response: RevokeEtcdCertificateResponse {
-            /// `revoked`; or `revoking`, where not all members refuse it yet. DescribeEtcdCertificates says when they are.
+            /// `revoked`, or `revoking` if some members still accept the certificate. Call DescribeEtcdCertificates to
+            /// see when revocation is complete.
             "State" state: String => example("revoked");
-            /// By when all connections through the endpoint from before have ended; absent while it is `revoking`.
+            /// Time by which the endpoint will have closed all earlier connections. Null while the state is `revoking`.
             "ConnectionsEndBy" connections_end_by: Option<String> => example("2026-12-23T10:54:22Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","SerialNumber":"4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12"}"#,

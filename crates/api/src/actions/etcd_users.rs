@@ -3,7 +3,8 @@
 use crate::structures::{EtcdPermission, EtcdRole, EtcdUser};
 
 action! {
-    /// Lists the users of an instance's cluster with their roles, by name. Those of this service are others: ListUsers.
+    /// Lists the etcd users of an instance with their roles, sorted by name. To list the users of the cetcd API, call
+    /// ListUsers.
     reads DescribeEtcdUsers in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -11,17 +12,17 @@ action! {
         request: DescribeEtcdUsersRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// How many to leave out at the beginning; 0 unless given.
+            /// Number of users to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// Users a page, 1 to 100; 100 unless given.
+            /// Maximum number of users to return, 1 to 100. Default: 100.
             "Limit" limit: Option<u64> => range(1, 100), example("100");
         }
         response: DescribeEtcdUsersResponse {
             /// The users.
             "Users" users: Option<Vec<EtcdUser>>;
-            /// How many there are in all.
+            /// Total number of users.
             "TotalCount" total_count: u64 => example("1");
-            /// Whether the cluster's authentication is on. While it is off, everyone who is let in may do everything.
+            /// Whether etcd authentication is on. While it is off, every client that can connect has full access.
             "AuthEnabled" auth_enabled: bool => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -30,7 +31,7 @@ action! {
 }
 
 action! {
-    /// Lists the roles of an instance's cluster with what they allow, by name.
+    /// Lists the etcd roles of an instance with their permissions, sorted by name.
     reads DescribeEtcdRoles in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -38,15 +39,15 @@ action! {
         request: DescribeEtcdRolesRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// How many to leave out at the beginning; 0 unless given.
+            /// Number of roles to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// Roles a page, 1 to 100; 100 unless given.
+            /// Maximum number of roles to return, 1 to 100. Default: 100.
             "Limit" limit: Option<u64> => range(1, 100), example("100");
         }
         response: DescribeEtcdRolesResponse {
             /// The roles.
             "Roles" roles: Option<Vec<EtcdRole>>;
-            /// How many there are in all.
+            /// Total number of roles.
             "TotalCount" total_count: u64 => example("1");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -55,8 +56,8 @@ action! {
 }
 
 action! {
-    /// Makes a user of an instance's cluster, or changes it. What is left out stays as it is. The password of the user root
-    /// is changed by ModifyEtcdAttribute.
+    /// Creates or updates an etcd user. Omitted parameters are not changed. To change the password of root, call
+    /// ModifyEtcdAttribute.
     changes SetEtcdUser in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -66,10 +67,10 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the user, 1 to 128 characters.
             "Name" name: String => length(1, 128), example("app");
-            /// Its password, 1 to 72 characters. A new user without one is let in by a certificate only: IssueEtcdCertificate
-            /// with its name.
+            /// Password of the user, 1 to 72 characters. A new user without a password can authenticate only with a
+            /// certificate. Call IssueEtcdCertificate with the user's name to get one.
             "Password" password: Option<String> => length(1, 72), sensitive(), example("123");
-            /// Exactly the roles that it is to have, at most 100.
+            /// Roles of the user, at most 100. Replaces the current list.
             "Roles" roles: Option<Vec<String>> => items(0, 100), example("[\"app\"]");
         }
         response: SetEtcdUserResponse {}
@@ -79,7 +80,7 @@ action! {
 }
 
 action! {
-    /// Makes a role of an instance's cluster, or changes what it allows. The role root may do everything, and stays.
+    /// Creates an etcd role or replaces its permissions. The root role has full access and cannot be changed.
     changes SetEtcdRole in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -91,7 +92,7 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the role, 1 to 128 characters.
             "Name" name: String => length(1, 128), example("app");
-            /// Exactly what it allows, at most 100 ranges of keys.
+            /// Permissions of the role, at most 100 key ranges. Replaces the current list.
             "Permissions" permissions: Vec<EtcdPermission> => items(0, 100),
                 example(r#"[{"Type":"readwrite","Key":"/app/","Scope":"prefix"}]"#);
         }
@@ -102,7 +103,7 @@ action! {
 }
 
 action! {
-    /// Deletes a user of an instance's cluster. One that does not exist is no error.
+    /// Deletes an etcd user. Succeeds if the user does not exist.
     changes DeleteEtcdUser in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -120,7 +121,7 @@ action! {
 }
 
 action! {
-    /// Deletes a role of an instance's cluster, and takes it from its users. One that does not exist is no error.
+    /// Deletes an etcd role and revokes it from its users. Succeeds if the role does not exist.
     changes DeleteEtcdRole in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,

@@ -3,8 +3,8 @@
 use crate::structures::{EtcdEvent, Filter};
 
 action! {
-    /// Lists what was seen of an instance, what was done about it, and why, newest first. Of what the service itself saw
-    /// and did at least the last 500 events are there, besides those of tasks and backups.
+    /// Lists the events of an instance, newest first. Events record what cetcd observed, what it did, and why. At least
+    /// the last 500 are kept, in addition to task and backup events.
     reads DescribeEtcdEvents in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -12,18 +12,18 @@ action! {
         request: DescribeEtcdEventsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Conditions: level (info, warning, error), type, member (a member's name), taskId; at most 10.
+            /// At most 10 filters. Filter names: level (info, warning or error), type, member (a member name), taskId.
             "Filters" filters: Option<Vec<Filter>> => items(0, 10),
                 filter_names(&["level", "type", "member", "taskId"]);
-            /// How many events to pass over, 0 unless given.
+            /// Number of events to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// Events a page, at most 100; 0 or left out means 50.
+            /// Maximum number of events to return, up to 100. If omitted or 0, the limit is 50.
             "Limit" limit: Option<u64> => range(0, 100), example("50");
         }
         response: DescribeEtcdEventsResponse {
-            /// The events of this page.
+            /// The events on this page.
             "Events" events: Option<Vec<EtcdEvent>>;
-            /// How many there are on all pages.
+            /// Total number of matching events.
             "TotalCount" total_count: u64 => example("1");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Filters":[{"Name":"level","Values":["warning","error"]}],"Limit":10}"#,
@@ -32,17 +32,18 @@ action! {
 }
 
 action! {
-    /// Lets the caller open one stream of server-sent events, which tells which instances of the account in the region
-    /// have changed: GET the path at the address that was asked, with the ticket in the header X-Cetcd-Ticket.
+    /// Returns a ticket for a server-sent event stream that reports which of the account's instances in the region have
+    /// changed. To open the stream, send a GET request for Path to the same API address, with the ticket in the
+    /// X-Cetcd-Ticket header.
     reads OpenEtcdEventStream in "etcd" {
         access: Read on Each,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, RequestLimitExceeded],
         request: OpenEtcdEventStreamRequest {}
         response: OpenEtcdEventStreamResponse {
-            /// Opens one stream, once, within 30 seconds. Not to be shown to others.
+            /// Single-use ticket that opens the stream. It expires after 30 seconds. Keep it secret.
             "Ticket" ticket: String => sensitive(), example("3f9c");
-            /// Where the stream is.
+            /// URL path of the stream.
             "Path" path: String => example("/console/stream");
         }
         example_request: r"{}",

@@ -3,15 +3,15 @@
 use crate::structures::{AttachPolicyInfo, GroupIdOfUidInfo, GroupInfo, GroupMemberInfo};
 
 action! {
-    /// Makes a group. Policies that are attached to it hold for all users in it.
+    /// Creates a group. Policies attached to a group apply to all its users.
     changes CreateGroup in "group" {
         product: Cam,
         access: Write on Account,
         errors: [LimitExceeded, ResourceInUse],
         request: CreateGroupRequest {
-            /// Name of the group, 1 to 64 characters, which no other group of the account has.
+            /// Name of the group, 1 to 64 characters. Must be unique in the account.
             "GroupName" group_name: String => length(1, 64), example("oncall");
-            /// What is to be noted about it, at most 300 characters.
+            /// A note about the group, at most 300 characters.
             "Remark" remark: Option<String> => length(0, 300), example("");
         }
         response: CreateGroupResponse {
@@ -24,7 +24,7 @@ action! {
 }
 
 action! {
-    /// Deletes a group. Its users stay; what it allowed and denied them ends at once.
+    /// Deletes a group. Its users are kept, but its policies stop applying to them immediately.
     changes DeleteGroup in "group" {
         product: Cam,
         access: Destroy on Account,
@@ -40,7 +40,7 @@ action! {
 }
 
 action! {
-    /// Shows a group with its users.
+    /// Returns a group and its users.
     reads GetGroup in "group" {
         product: Cam,
         access: Read on Account,
@@ -52,15 +52,15 @@ action! {
         response: GetGroupResponse {
             /// ID of the group.
             "GroupId" group_id: u64 => example("33394");
-            /// Its name.
+            /// Name of the group.
             "GroupName" group_name: String => example("oncall");
-            /// How many users are in it.
+            /// Number of users in the group.
             "GroupNum" group_num: u64 => example("0");
-            /// What was noted about it.
+            /// A note about the group.
             "Remark" remark: String => example("");
-            /// When it was made, in UTC.
+            /// Creation time in UTC.
             "CreateTime" create_time: String => example("2026-12-24 10:00:00");
-            /// The users in it.
+            /// The users in the group.
             "UserInfo" user_info: Option<Vec<GroupMemberInfo>>;
         }
         example_request: r#"{"GroupId":33394}"#,
@@ -69,23 +69,23 @@ action! {
 }
 
 action! {
-    /// Lists the groups of the account, the oldest first.
+    /// Lists the groups in the account, oldest first.
     reads ListGroups in "group" {
         product: Cam,
         access: Read on Account,
         errors: [],
         request: ListGroupsRequest {
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: Option<u64> => range(1, 1000), example("1");
-            /// How many groups to answer with: 20 unless given, at most 200.
+            /// Number of groups per page, up to 200. Default: 20.
             "Rp" rp: Option<u64> => range(1, 200), example("20");
-            /// Only those whose name has this in it.
+            /// Returns only groups whose name contains this text.
             "Keyword" keyword: Option<String> => length(0, 64), example("");
         }
         response: ListGroupsResponse {
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("0");
-            /// The groups of this page.
+            /// The groups on this page.
             "GroupInfo" group_info: Option<Vec<GroupInfo>>;
         }
         example_request: r#"{"Page":1}"#,
@@ -94,13 +94,13 @@ action! {
 }
 
 action! {
-    /// Puts users into groups. A user is in at most 10.
+    /// Adds users to groups. A user can belong to at most 10 groups.
     changes AddUserToGroup in "group" {
         product: Cam,
         access: Write on Account,
         errors: [LimitExceeded, ResourceInUse, ResourceNotFound],
         request: AddUserToGroupRequest {
-            /// Which user into which group, 1 to 100 pairs.
+            /// The memberships to add, as 1 to 100 pairs of user and group.
             "Info" info: Vec<GroupIdOfUidInfo> => items(1, 100), example(r#"[{"GroupId":33394,"Uin":100000000011}]"#);
         }
         response: AddUserToGroupResponse {}
@@ -110,13 +110,13 @@ action! {
 }
 
 action! {
-    /// Takes users out of groups.
+    /// Removes users from groups.
     changes RemoveUserFromGroup in "group" {
         product: Cam,
         access: Write on Account,
         errors: [ResourceInUse, ResourceNotFound],
         request: RemoveUserFromGroupRequest {
-            /// Which user out of which group, 1 to 100 pairs.
+            /// The memberships to remove, as 1 to 100 pairs of user and group.
             "Info" info: Vec<GroupIdOfUidInfo> => items(1, 100), example(r#"[{"GroupId":33394,"Uin":100000000011}]"#);
         }
         response: RemoveUserFromGroupResponse {}
@@ -126,7 +126,7 @@ action! {
 }
 
 action! {
-    /// Attaches a policy to a group: it holds for everyone in it from the next request on.
+    /// Attaches a policy to a group. The policy applies to the group's users from their next request.
     changes AttachGroupPolicy in "group" {
         product: Cam,
         access: Write on Account,
@@ -144,7 +144,7 @@ action! {
 }
 
 action! {
-    /// Detaches a policy from a group: it ends with the next request.
+    /// Detaches a policy from a group. The change applies from the next request.
     changes DetachGroupPolicy in "group" {
         product: Cam,
         access: Write on Account,
@@ -162,7 +162,7 @@ action! {
 }
 
 action! {
-    /// Lists the policies that are attached to a group.
+    /// Lists the policies attached to a group.
     reads ListAttachedGroupPolicies in "group" {
         product: Cam,
         access: Read on Account,
@@ -170,17 +170,17 @@ action! {
         request: ListAttachedGroupPoliciesRequest {
             /// ID of the group.
             "TargetGroupId" target_group_id: u64 => example("33394");
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: Option<u64> => range(1, 1000), example("1");
-            /// How many policies to answer with: 20 unless given, at most 200.
+            /// Number of policies per page, 1 to 200. Default: 20.
             "Rp" rp: Option<u64> => range(1, 200), example("20");
-            /// Only those whose name has this in it.
+            /// Returns only policies whose name contains this text.
             "Keyword" keyword: Option<String> => length(0, 128), example("");
         }
         response: ListAttachedGroupPoliciesResponse {
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("0");
-            /// The policies of this page.
+            /// The policies on this page.
             "List" list: Option<Vec<AttachPolicyInfo>>;
         }
         example_request: r#"{"TargetGroupId":33394}"#,
@@ -189,7 +189,7 @@ action! {
 }
 
 action! {
-    /// Lists the users in a group, the oldest first.
+    /// Lists the users in a group, oldest first.
     reads ListUsersForGroup in "group" {
         product: Cam,
         access: Read on Account,
@@ -197,15 +197,15 @@ action! {
         request: ListUsersForGroupRequest {
             /// ID of the group.
             "GroupId" group_id: u64 => example("33394");
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: Option<u64> => range(1, 1000), example("1");
-            /// How many users to answer with: 20 unless given, at most 200.
+            /// Number of users per page, up to 200. Default: 20.
             "Rp" rp: Option<u64> => range(1, 200), example("20");
         }
         response: ListUsersForGroupResponse {
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("0");
-            /// The users of this page.
+            /// The users on this page.
             "UserInfo" user_info: Option<Vec<GroupMemberInfo>>;
         }
         example_request: r#"{"GroupId":33394}"#,
@@ -214,25 +214,25 @@ action! {
 }
 
 action! {
-    /// Lists the groups that a user is in.
+    /// Lists the groups that a user belongs to.
     reads ListGroupsForUser in "group" {
         product: Cam,
         access: Read on Account,
         errors: [ResourceNotFound],
         request: ListGroupsForUserRequest {
-            /// Number of the user; this or SubUin, else the caller.
+            /// Numeric ID of the user. Specify either Uid or SubUin. Default: the caller.
             "Uid" uid: Option<u64> => example("100000000011");
-            /// How many groups to answer with: 20 unless given, at most 200.
+            /// Number of groups per page, up to 200. Default: 20.
             "Rp" rp: Option<u64> => range(1, 200), example("20");
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: Option<u64> => range(1, 1000), example("1");
-            /// Number of the user.
+            /// Numeric ID of the user.
             "SubUin" sub_uin: Option<u64> => example("100000000011");
         }
         response: ListGroupsForUserResponse {
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("0");
-            /// The groups of this page.
+            /// The groups on this page.
             "GroupInfo" group_info: Option<Vec<GroupInfo>>;
         }
         example_request: r#"{"SubUin":100000000011}"#,

@@ -3,7 +3,7 @@
 use crate::structures::{EtcdAuditRecord, EtcdMemberState, EtcdTaskStep};
 
 action! {
-    /// Shows what each member of an instance says of itself at this moment.
+    /// Returns the live status that each member of an instance reports.
     reads DescribeEtcdMembers in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -13,7 +13,7 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdMembersResponse {
-            /// The members, by number.
+            /// The members, sorted by member number.
             "Members" members: Option<Vec<EtcdMemberState>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -22,7 +22,7 @@ action! {
 }
 
 action! {
-    /// Shows the steps of a task.
+    /// Returns the steps of a task.
     reads DescribeEtcdTaskSteps in "etcd" {
         access: Read on Each,
         extension: true,
@@ -32,7 +32,7 @@ action! {
             "TaskID" task_id: String => length(1, 64), example("4fee3bfe-7670-4014-82d4-31507e3a93f4");
         }
         response: DescribeEtcdTaskStepsResponse {
-            /// The steps, in the order in which they are done.
+            /// The steps, in execution order.
             "Steps" steps: Option<Vec<EtcdTaskStep>>;
         }
         example_request: r#"{"TaskID":"4fee3bfe-7670-4014-82d4-31507e3a93f4"}"#,
@@ -41,25 +41,27 @@ action! {
 }
 
 action! {
-    /// Reads the audit log of the caller's account, newest first: every request that was to change something.
+    /// Returns the audit log of the caller's account, newest first. The log records every request that attempted a
+    /// change.
     reads DescribeEtcdAuditLog in "etcd" {
         access: Read on Each,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterValue],
         request: DescribeEtcdAuditLogRequest {
-            /// Only requests about this instance.
+            /// Returns only requests about this instance.
             "InstanceId" instance_id: Option<String> => length(0, 64), example("etcd-abcd1234");
-            /// Only requests by this user: its number, for a role `role ID:session`.
+            /// Returns only requests made by this user. Specify the numeric user ID, or `role ID:session` for a role.
             "User" user: Option<String> => length(0, 128), example("100000000011");
-            /// Only requests from before this moment, RFC 3339: what the page before answered as Next.
+            /// Returns only requests made before this time (RFC 3339). To get the next page, pass the Next value of the
+            /// previous response.
             "Before" before: Option<String> => length(0, 64), example("2022-03-29T11:30:17.5Z");
-            /// Records a page, 1 to 100; 50 unless given.
+            /// Maximum number of records to return, 1 to 100. Default: 50.
             "Limit" limit: Option<u64> => range(1, 100), example("50");
         }
         response: DescribeEtcdAuditLogResponse {
-            /// The records; there may be fewer than a page has room for, and more behind Next all the same.
+            /// The records. A page can be shorter than Limit even if more records follow, so check Next.
             "Records" records: Option<Vec<EtcdAuditRecord>>;
-            /// Where to go on; null where there is nothing older.
+            /// Value to pass as Before to get the next page. Null if there are no older records.
             "Next" next: Option<String> => example("2022-03-29T11:30:17.5Z");
         }
         example_request: r#"{"Limit":10}"#,

@@ -7,7 +7,8 @@ use crate::structures::{
 use crate::values::ChargeType;
 
 action! {
-    /// Creates an etcd instance. Answers with its ID at once; DescribeEtcdCreatingProgress shows how far it is.
+    /// Creates an etcd instance and returns its ID immediately. Call DescribeEtcdCreatingProgress to follow the
+    /// progress.
     changes CreateEtcdInstance in "etcd" {
         access: Write on NewInstance,
         errors: [
@@ -17,25 +18,25 @@ action! {
         request: CreateEtcdInstanceRequest {
             /// Name of the instance, 1 to 60 characters, no control characters.
             "Name" name: String => length(1, 60), example("etcd-cluster-1");
-            /// ID of the VPC that the cluster is in.
+            /// ID of the VPC to create the instance in.
             "VpcId" vpc_id: String => length(1, 64), example("vpc-abcd1234");
-            /// ID of the subnet that the client-facing address is taken from.
+            /// ID of the subnet for the client endpoint.
             "ServiceSubnetId" service_subnet_id: String => length(1, 64), example("subnet-abcd1234");
-            /// IDs of the subnets that the members are in, 1 to 9; members are spread over them.
+            /// IDs of 1 to 9 subnets to spread the members across.
             "SubnetIds" subnet_ids: Vec<String> => items(1, 9), length(1, 64), example("[\"subnet-abcd1234\"]");
-            /// Version of etcd, one that DescribeEtcdAvailableVersions lists; at most 32 characters.
+            /// etcd version, at most 32 characters. Must be listed by DescribeEtcdAvailableVersions.
             "EtcdVersion" etcd_version: String => length(1, 32), example("v3.4.9");
             /// Number of members: 1, 3, 5, 7 or 9.
             "Size" size: u64 => one_of(&[1, 3, 5, 7, 9]), example("3");
             /// Description, at most 256 characters; newlines and tabs are allowed.
             "Description" description: Option<String> => length(0, 256), multiline(), example("examplecluster");
-            /// Security, compaction, monitoring, backups, further names of the server certificate.
+            /// Settings for security, compaction, monitoring, backups and additional names in the server certificate.
             "AdvancedSettings" advanced_settings: Option<EtcdAdvancedSettings>;
-            /// How the instance is billed: PREPAID or POSTPAID_BY_HOUR.
+            /// Billing mode: PREPAID or POSTPAID_BY_HOUR.
             "ChargeType" charge_type: Option<ChargeType> => example("PREPAID");
-            /// Settings of a prepaid instance.
+            /// Prepaid billing settings.
             "ChargePrepaid" charge_prepaid: Option<ChargePrepaidConfig>;
-            /// Storage in GB, 1 to 32000.
+            /// Disk size per member in GB, 1 to 32000.
             "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("50");
             /// Whether deletion protection is on.
             "DeletionProtection" deletion_protection: Option<bool> => example("true");
@@ -50,24 +51,24 @@ action! {
 }
 
 action! {
-    /// Lists instances of the caller's account in the region, by IDs or by filters, not both.
+    /// Lists the instances of the caller's account in the region. Select instances by ID or by filter, but not both.
     reads DescribeEtcdInstances in "cloud-native-etcd" {
         access: Read on Each,
         errors: [InternalError, InternalErrorUnexpectedInternal, InvalidParameter, UnauthorizedOperationCamNoAuth],
         request: DescribeEtcdInstancesRequest {
-            /// IDs of instances, at most 100. Not together with Filters.
+            /// IDs of at most 100 instances. Cannot be combined with Filters.
             "InstanceIds" instance_ids: Option<Vec<String>> => items(0, 100), example("[\"etcd-abcd1234\"]");
-            /// Conditions: vpc-id, instance-id; at most 10. Not together with InstanceIds.
+            /// At most 10 filters. Filter names: vpc-id, instance-id. Cannot be combined with InstanceIds.
             "Filters" filters: Option<Vec<Filter>> => items(0, 10), filter_names(&["vpc-id", "instance-id"]);
-            /// How many instances to pass over, 0 unless given.
+            /// Number of instances to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// How many instances to answer with, at most 50; 0 or left out means 20.
+            /// Maximum number of instances to return, up to 50. If omitted or 0, the limit is 20.
             "Limit" limit: Option<u64> => range(0, 50), example("0");
         }
         response: DescribeEtcdInstancesResponse {
-            /// The instances of this page.
+            /// The instances on this page.
             "Etcds" etcds: Option<Vec<Etcd>>;
-            /// How many instances match, on all pages.
+            /// Total number of matching instances.
             "TotalCount" total_count: u64 => example("10");
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
@@ -94,7 +95,8 @@ action! {
 }
 
 action! {
-    /// Upgrades an instance to another version of etcd: the same minor or the next, never down.
+    /// Upgrades an instance to a newer etcd release in the same or the next minor version. Downgrades are not
+    /// supported.
     changes UpgradeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
         aliases: ["UpgradeEtcInstance"],
@@ -105,7 +107,7 @@ action! {
         request: UpgradeEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Version to upgrade to, one that DescribeEtcdAvailableVersions lists; at most 32 characters.
+            /// Version to upgrade to, at most 32 characters. Must be listed by DescribeEtcdAvailableVersions.
             "EtcdVersion" etcd_version: String => aliases(&["EtcVersion", "EtdVersion"]), length(1, 32),
                 example("v3.5.2");
         }
@@ -116,7 +118,8 @@ action! {
 }
 
 action! {
-    /// Deletes an instance and all that belongs to it. Denied while deletion protection is on.
+    /// Deletes an instance with its members and their data. Backups are kept unless EnableDeleteCos is set. The request
+    /// is refused while deletion protection is on.
     changes DeleteEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -132,7 +135,8 @@ action! {
 }
 
 action! {
-    /// Tells how an instance is: what holds, what does not, since when and what to do.
+    /// Returns the health conditions of an instance, with the time each one last changed and advice for those that are
+    /// failing.
     reads DescribeEtcdHealth in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -142,11 +146,12 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdHealthResponse {
-            /// Whether nothing is wrong that needs a person or hurts clients: what is only to be known does not count.
+            /// True if no problem affects clients or needs an operator. Informational conditions are ignored.
             "Healthy" healthy: bool => example("true");
-            /// The conditions.
+            /// The health conditions.
             "Conditions" conditions: Option<Vec<EtcdCondition>>;
-            /// What is being done for it or waited for, where that takes more than a moment; null where all is as desired.
+            /// What cetcd is doing or waiting for, if that takes more than a moment. Null if the instance is in its
+            /// desired state.
             "Activity" activity: Option<EtcdActivity>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -155,17 +160,17 @@ action! {
 }
 
 action! {
-    /// Tells of many instances at once how they are: what is wrong with each, if anything.
+    /// Returns a short health summary for several instances, with the most serious problem of each.
     reads DescribeEtcdHealthSummary in "etcd" {
         access: Read on Each,
         extension: true,
         errors: [InternalErrorUnexpectedInternal],
         request: DescribeEtcdHealthSummaryRequest {
-            /// IDs of instances, at most 100; all of the region where there are none.
+            /// IDs of at most 100 instances. Default: all instances in the region.
             "InstanceIds" instance_ids: Option<Vec<String>> => items(0, 100), example("[\"etcd-abcd1234\"]");
         }
         response: DescribeEtcdHealthSummaryResponse {
-            /// The instances, the oldest first.
+            /// The instances, oldest first.
             "Instances" instances: Option<Vec<EtcdHealthSummary>>;
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
@@ -174,8 +179,9 @@ action! {
 }
 
 action! {
-    /// Continues with one surviving member where the quorum of an instance is lost: the one with the newest data. What was
-    /// acknowledged after the time that the answer tells may be lost. The data of all other members is quarantined.
+    /// Recovers an instance that has lost quorum by restarting the cluster from the surviving member with the newest
+    /// data. Writes acknowledged after that member's CompleteUntil time may be lost. The data of all other members is
+    /// quarantined.
     changes RecoverEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -183,15 +189,16 @@ action! {
         request: RecoverEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Only tell what would be done; nothing is changed.
+            /// Returns the recovery plan without changing anything.
             "DryRun" dry_run: Option<bool> => example("true");
         }
         response: RecoverEtcdInstanceResponse {
-            /// Whether the instance has lost its quorum and a member is left to continue with.
+            /// Whether the instance has lost quorum and has a surviving member to recover from.
             "Recoverable" recoverable: bool => example("true");
-            /// What is lost, what would be kept and what may be missing from it; or why nothing can be done.
+            /// Describes the failure, the data that recovery would keep and the writes that may be lost. If recovery is
+            /// not possible, explains why.
             "Reason" reason: String => example("no member serves since 2026-11-23T10:00:07Z; 1 of 3 voters answer");
-            /// The members that are left.
+            /// The surviving members.
             "Survivors" survivors: Option<Vec<EtcdSurvivor>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","DryRun":true}"#,

@@ -2,7 +2,8 @@
 //! the tasks that it takes.
 
 action! {
-    /// Opens a second, public address of an instance's endpoint to the networks that are named, or changes these.
+    /// Opens a public endpoint for an instance in addition to its private one, or replaces the list of networks allowed
+    /// to use it.
     changes EnableEtcdInternet in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -13,8 +14,8 @@ action! {
         request: EnableEtcdInternetRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Networks that connections may come from, 1 to 32, IPv4 or IPv6 in CIDR notation; a plain address is a
-            /// network of one. Connections from elsewhere are closed at once.
+            /// The networks allowed to connect: 1 to 32 IPv4 or IPv6 CIDR blocks or single addresses. Connections from
+            /// other addresses are closed immediately.
             "AllowedNetworks" allowed_networks: Vec<String> => items(1, 32), length(1, 64),
                 example("[\"203.0.113.0/24\",\"2001:db8::/32\"]");
         }
@@ -25,7 +26,7 @@ action! {
 }
 
 action! {
-    /// Closes the public address of an instance's endpoint, with all connections that came by it, and gives it back.
+    /// Closes the public endpoint of an instance, drops its connections and releases its address.
     changes DisableEtcdInternet in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -41,7 +42,7 @@ action! {
 }
 
 action! {
-    /// Shows whether and how an instance can be reached from outside.
+    /// Returns the state of an instance's public endpoint.
     reads DescribeEtcdInternet in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -51,15 +52,15 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdInternetResponse {
-            /// Whether it is wanted.
+            /// Whether public access has been requested.
             "Enabled" enabled: bool => example("true");
-            /// Whether connections are accepted at the public address now.
+            /// Whether the public endpoint is accepting connections.
             "Open" open: bool => example("true");
-            /// Where clients connect; absent until there is an address.
+            /// Public address for clients. Null until an address is assigned.
             "Endpoint" endpoint: Option<String> => example("https://etcd.example.com:32000");
-            /// Networks that connections may come from.
+            /// The networks allowed to connect.
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => example("[\"203.0.113.0/24\"]");
-            /// Why it is not open though it is wanted; empty otherwise.
+            /// Why the endpoint is not open although public access is enabled. Empty otherwise.
             "Reason" reason: String => example("");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,

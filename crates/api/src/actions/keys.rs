@@ -3,8 +3,8 @@
 use crate::structures::{EtcdKey, EtcdLease};
 
 action! {
-    /// Reads keys of an instance, in their order, a page at a time and without values; or one key with its value. Only
-    /// where the server's setting `console.keys` is `read` or `write`.
+    /// Lists the keys of an instance in key order, one page at a time and without values, or returns a single key with
+    /// its value. Requires the server setting `console.keys` to be `read` or `write`.
     reads DescribeEtcdKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -15,25 +15,25 @@ action! {
         request: DescribeEtcdKeysRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Only keys that begin with this, at most 1024 characters; every key unless given.
+            /// Returns only keys with this prefix, at most 1024 characters. Default: all keys.
             "Prefix" prefix: Option<String> => length(0, 1024), example("/registry/");
-            /// Go on behind the last key of a page: what the page before answered as Next.
+            /// To get the next page, pass the Next value of the previous response.
             "After" after: Option<String> => length(0, 2_200_000), example("L2E=");
-            /// Only this key, in base64, with its value.
+            /// A base64-encoded key. Returns only this key, with its value.
             "Key" key: Option<String> => length(0, 2_200_000), example("L2E=");
-            /// Keys a page, 1 to 100; 50 unless given.
+            /// Maximum number of keys to return, 1 to 100. Default: 50.
             "Limit" limit: Option<u64> => range(1, 100), example("50");
         }
         response: DescribeEtcdKeysResponse {
             /// The keys.
             "Keys" keys: Option<Vec<EtcdKey>>;
-            /// How many keys there are from the first of the page on.
+            /// Number of matching keys on this and all later pages.
             "Count" count: u64 => example("1");
-            /// Where the next page begins; null on the last one.
+            /// Value to pass as After to get the next page. Null on the last page.
             "Next" next: Option<String> => example("L2E=");
-            /// The revision at which was read.
+            /// The revision at which the keys were read.
             "Revision" revision: u64 => example("1001");
-            /// Whether this server lets keys be changed: its setting `console.keys` is `write`.
+            /// Whether the server allows keys to be changed, that is, whether `console.keys` is `write`.
             "Writable" writable: bool => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Prefix":"/","Limit":10}"#,
@@ -42,8 +42,8 @@ action! {
 }
 
 action! {
-    /// Writes one key, unless it was written since it was read. It keeps its lease.
-    /// Only where the server's setting `console.keys` is `write`.
+    /// Writes a key if it has not changed since you read it. The key keeps its lease. Requires the server setting
+    /// `console.keys` to be `write`.
     changes SetEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -54,11 +54,11 @@ action! {
         request: SetEtcdKeyRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The key, in base64, at most 4096 characters.
+            /// The base64-encoded key, at most 4096 characters.
             "Key" key: String => length(1, 4096), example("L2E=");
-            /// Its value, in base64, at most 64 KiB before that.
+            /// The base64-encoded value, at most 64 KiB before encoding.
             "Content" content: String => length(0, 87_384), sensitive(), example("MQ==");
-            /// The ModRevision with which it was read; 0 for a key that must not exist yet.
+            /// The ModRevision that the key had when you read it. Pass 0 to create a key that must not exist yet.
             "ModRevision" mod_revision: u64 => example("0");
         }
         response: SetEtcdKeyResponse {}
@@ -68,8 +68,7 @@ action! {
 }
 
 action! {
-    /// Deletes one key, unless it was written since it was read.
-    /// Only where the server's setting `console.keys` is `write`.
+    /// Deletes a key if it has not changed since you read it. Requires the server setting `console.keys` to be `write`.
     changes DeleteEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -80,9 +79,9 @@ action! {
         request: DeleteEtcdKeyRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The key, in base64, at most 4096 characters.
+            /// The base64-encoded key, at most 4096 characters.
             "Key" key: String => length(1, 4096), example("L2E=");
-            /// The ModRevision with which it was read.
+            /// The ModRevision that the key had when you read it.
             "ModRevision" mod_revision: u64 => example("2");
         }
         response: DeleteEtcdKeyResponse {}
@@ -92,8 +91,8 @@ action! {
 }
 
 action! {
-    /// Lists the leases of an instance's cluster by their IDs, with the keys that end with each.
-    /// Only where the server's setting `console.keys` is `read` or `write`.
+    /// Lists the leases of an instance, sorted by ID, with the keys attached to each. Requires the server setting
+    /// `console.keys` to be `read` or `write`.
     reads DescribeEtcdLeases in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -101,15 +100,15 @@ action! {
         request: DescribeEtcdLeasesRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// How many are left out at the beginning; none unless given.
+            /// Number of leases to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// Leases a page, 1 to 100; 100 unless given.
+            /// Maximum number of leases to return, 1 to 100. Default: 100.
             "Limit" limit: Option<u64> => range(1, 100), example("20");
         }
         response: DescribeEtcdLeasesResponse {
             /// The leases.
             "Leases" leases: Option<Vec<EtcdLease>>;
-            /// How many there are in all.
+            /// Total number of leases.
             "TotalCount" total_count: u64 => example("1");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -118,8 +117,8 @@ action! {
 }
 
 action! {
-    /// Ends a lease now, and deletes all of its keys. A lease that has ended already is no error.
-    /// Only where the server's setting `console.keys` is `write`.
+    /// Revokes a lease and deletes all keys attached to it. Succeeds if the lease has already expired. Requires the
+    /// server setting `console.keys` to be `write`.
     changes RevokeEtcdLease in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -130,7 +129,7 @@ action! {
         request: RevokeEtcdLeaseRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// ID of the lease, in hexadecimal digits.
+            /// ID of the lease, in hexadecimal.
             "Lease" lease: String => length(1, 16), example("694d7c1e");
         }
         response: RevokeEtcdLeaseResponse {}

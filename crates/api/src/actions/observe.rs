@@ -3,7 +3,7 @@
 use crate::structures::{EtcdCredential, EtcdMetricSeries, EtcdTaskInfo, Filter, RPCMethod, TaskStepInfo};
 
 action! {
-    /// Shows how far the creation of an instance is.
+    /// Returns the progress of an instance's creation.
     reads DescribeEtcdCreatingProgress in "etcd" {
         access: Read on Instance("InstanceId"),
         errors: [InternalErrorDbRecordNotFound, InternalErrorUnexpectedInternal, ResourceNotFound],
@@ -21,7 +21,7 @@ action! {
 }
 
 action! {
-    /// Gets what a client needs to be let in. An empty list where the instance does not speak TLS.
+    /// Returns the TLS credentials that a client needs to connect. The list is empty if the instance does not use TLS.
     reads DescribeEtcdCredentials in "etcd" {
         access: Secret on Instance("InstanceId"),
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
@@ -39,8 +39,8 @@ action! {
 }
 
 action! {
-    /// Replaces an instance's CA and all that it issued, while every member goes on. What was given out before is
-    /// good for a while longer, beside what DescribeEtcdCredentials gives out from then on.
+    /// Replaces the CA of an instance and all certificates that it issued, while the cluster keeps serving. During an
+    /// overlap period, both the old credentials and the new ones from DescribeEtcdCredentials are valid.
     changes RotateEtcdCredentials in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -48,10 +48,10 @@ action! {
         request: RotateEtcdCredentialsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// How long the former credentials are good beside the new ones, in seconds, 0 to 2592000 (30 days); a
-            /// day unless the service is set up otherwise.
+            /// How long the old credentials stay valid, in seconds, 0 to 2592000 (30 days). Defaults to the server
+            /// setting `certificates.overlap_seconds`, which is one day unless changed.
             "OverlapSeconds" overlap_seconds: Option<u64> => range(0, 2_592_000), example("86400");
-            /// In place of another rotation, ends the overlap of the last one now.
+            /// Ends the overlap period of the last rotation now, instead of starting a new rotation.
             "EndOverlap" end_overlap: Option<bool> => example("false");
         }
         response: RotateEtcdCredentialsResponse {}
@@ -61,14 +61,14 @@ action! {
 }
 
 action! {
-    /// Lists tasks of the caller's account in the region.
+    /// Lists the tasks of the caller's account in the region.
     reads DescribeEtcdTasks in "etcd" {
         access: Read on Each,
         errors: [InternalError, InvalidParameter],
         request: DescribeEtcdTasksRequest {
-            /// ID of a task.
+            /// Returns only the task with this ID.
             "TaskID" task_id: Option<String> => length(0, 64), example("xxx-xxx");
-            /// Conditions: taskType, resourceId, lifeState; at most 10.
+            /// At most 10 filters. Filter names: taskType, resourceId, lifeState.
             "Filters" filters: Option<Vec<Filter>> => items(0, 10),
                 filter_names(&["taskType", "resourceId", "lifeState"]);
         }
@@ -82,8 +82,8 @@ action! {
 }
 
 action! {
-    /// Cancels a change that is under way, for example one that waits for something: the instance goes back to what it was
-    /// before. Not for tasks that make or delete an instance, bring other data or another CA.
+    /// Cancels a change that is in progress, such as a blocked one, and returns the instance to its previous
+    /// configuration. Tasks that create or delete an instance, replace its data or rotate its CA cannot be cancelled.
     changes CancelEtcdTask in "etcd" {
         access: Write on Each,
         extension: true,
@@ -93,7 +93,7 @@ action! {
             "TaskID" task_id: String => length(1, 64), example("4fee3bfe-7670-4014-82d4-31507e3a93f4");
         }
         response: CancelEtcdTaskResponse {
-            /// ID of the task that shows the way back.
+            /// ID of the new task that rolls the change back.
             "TaskID" task_id: String => example("a59278a0-debb-4e85-861b-961a2d2f0f46");
         }
         example_request: r#"{"TaskID":"4fee3bfe-7670-4014-82d4-31507e3a93f4"}"#,
@@ -102,22 +102,22 @@ action! {
 }
 
 action! {
-    /// Lists the gRPC methods that one member serves.
+    /// Lists the gRPC methods that a member serves.
     reads DescribeRPCMethodList in "cloud-native-etcd" {
         access: Read on Instance("InstanceId"),
         errors: [ResourceNotFound, UnsupportedOperation],
         request: DescribeRPCMethodListRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-ctq51lvf");
-            /// Name of the member: the instance's ID, `-etcd-` and its ordinal.
+            /// Name of the member: the instance ID, `-etcd-` and the member number.
             "PodName" pod_name: String => example("etcd-ctq51lvf-etcd-0");
-            /// How many methods to pass over, 0 unless given.
+            /// Number of methods to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// How many methods to answer with, at most 100; 0 or left out means 100.
+            /// Maximum number of methods to return, up to 100. If omitted or 0, the limit is 100.
             "Limit" limit: Option<u64> => range(0, 100), example("100");
         }
         response: DescribeRPCMethodListResponse {
-            /// The methods of this page.
+            /// The methods on this page.
             "MethodList" method_list: Vec<RPCMethod>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","PodName":"etcd-abcd1234-etcd-0"}"#,
@@ -126,7 +126,7 @@ action! {
 }
 
 action! {
-    /// Shows what the metrics of an instance's members were over the last two hours.
+    /// Returns the metrics of an instance's members for up to the last two hours.
     reads DescribeEtcdMetrics in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -134,18 +134,18 @@ action! {
         request: DescribeEtcdMetricsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// What is asked for, at most 15: DatabaseSize, DatabaseInUse, Keys, Leads, LeaderChanges, Requests, Commits,
-            /// PendingProposals, SlowApplies, FsyncLatency, CommitLatency, PeerRoundTrip, Memory, Processor, OpenFiles.
-            /// All unless given.
+            /// The metrics to return, at most 15: DatabaseSize, DatabaseInUse, Keys, Leads, LeaderChanges, Requests,
+            /// Commits, PendingProposals, SlowApplies, FsyncLatency, CommitLatency, PeerRoundTrip, Memory, Processor,
+            /// OpenFiles. Default: all.
             "MetricNames" metric_names: Option<Vec<String>> => items(0, 15), length(1, 32), example("[\"DatabaseSize\"]");
-            /// How far back to begin, in seconds: 10 to 7200, 3600 unless given.
+            /// Length of the time range in seconds, counted back from now, 10 to 7200. Default: 3600.
             "Seconds" seconds: Option<u64> => range(10, 7200), example("3600");
-            /// Seconds between two points, of which the largest value is answered: 10 to 3600. Unless given, so many that
-            /// there are at most 360 points.
+            /// Seconds between data points, 10 to 3600. Each point is the maximum over its period. The default period
+            /// gives at most 360 points.
             "Period" period: Option<u64> => range(10, 3600), example("10");
         }
         response: DescribeEtcdMetricsResponse {
-            /// The metrics, each of every member.
+            /// One time series per metric and member.
             "Series" series: Option<Vec<EtcdMetricSeries>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","MetricNames":["DatabaseSize"],"Seconds":3600}"#,

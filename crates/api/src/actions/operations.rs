@@ -1,8 +1,9 @@
 //! What an operator does by hand. None is of the published document.
 
 action! {
-    /// Stops all healing and changing of an instance, so that a person can work on it. Clients are served, and observations and
-    /// backups continue. A step that has begun is completed: the pause is in force once the condition Managed says so.
+    /// Pauses automatic repair and all changes to an instance so that you can work on it by hand. The cluster keeps
+    /// serving clients, and health checks and backups continue. A step that has already started finishes first. The
+    /// Managed condition shows when the pause has taken effect.
     changes PauseEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -10,7 +11,7 @@ action! {
         request: PauseEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Why, for the next person; at most 256 characters.
+            /// Reason for the pause, shown to other operators. At most 256 characters.
             "Note" note: Option<String> => length(0, 256), example("a disk is replaced");
         }
         response: PauseEtcdInstanceResponse {}
@@ -20,7 +21,7 @@ action! {
 }
 
 action! {
-    /// Ends the pause of an instance: it is healed and changed again.
+    /// Resumes automatic repair and changes for a paused instance.
     changes ResumeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -36,7 +37,8 @@ action! {
 }
 
 action! {
-    /// Restarts members one after another, the leader last. A member that serves is restarted only while all others do.
+    /// Performs a rolling restart, with the leader last. A healthy member is restarted only while all other members are
+    /// healthy.
     changes RestartEtcdMembers in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -44,7 +46,7 @@ action! {
         request: RestartEtcdMembersRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Only this member, by its name or its number; all unless given.
+            /// Name or number of the member to restart. Default: all members.
             "Member" member: Option<String> => length(1, 64), example("etcd-abcd1234-etcd-0");
         }
         response: RestartEtcdMembersResponse {}
@@ -54,7 +56,7 @@ action! {
 }
 
 action! {
-    /// Transfers leadership to another member. Clients of the endpoint wait for a moment, and lose no request.
+    /// Transfers leadership to another member. Requests through the endpoint are delayed briefly, and none are lost.
     changes MoveEtcdLeader in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -62,7 +64,7 @@ action! {
         request: MoveEtcdLeaderRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The member that is to lead, by its name or its number; any other unless given.
+            /// Name or number of the member that should become leader. Default: any other member.
             "Member" member: Option<String> => length(1, 64), example("etcd-abcd1234-etcd-0");
         }
         response: MoveEtcdLeaderResponse {}
@@ -72,7 +74,8 @@ action! {
 }
 
 action! {
-    /// Defragments members one after another, the leader last. Each answers no client meanwhile.
+    /// Defragments the members one at a time, with the leader last. A member does not serve clients while it is being
+    /// defragmented.
     changes DefragmentEtcdMembers in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -80,7 +83,7 @@ action! {
         request: DefragmentEtcdMembersRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Only this member, by its name or its number; all unless given.
+            /// Name or number of the member to defragment. Default: all members.
             "Member" member: Option<String> => length(1, 64), example("etcd-abcd1234-etcd-0");
         }
         response: DefragmentEtcdMembersResponse {}
@@ -90,7 +93,7 @@ action! {
 }
 
 action! {
-    /// Drops the history of keys before the current revision. Earlier revisions can no longer be read or watched from.
+    /// Compacts the key history up to the current revision. Earlier revisions can no longer be read or watched.
     changes CompactEtcdHistory in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -106,7 +109,7 @@ action! {
 }
 
 action! {
-    /// Reads the log of a member, also of one that has ended. It may name keys and users of the cluster.
+    /// Returns the log of a member, even if the member has stopped. The log may contain key names and etcd user names.
     reads DescribeEtcdMemberLog in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -114,17 +117,18 @@ action! {
         request: DescribeEtcdMemberLogRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// The member, by its name or its number.
+            /// Name or number of the member.
             "Member" member: String => length(1, 64), example("0");
-            /// Where to continue: what the page before answered as Next. The last lines unless given.
+            /// Position to read from: the Next value of the previous response. If omitted, the last lines of the log
+            /// are returned.
             "From" from: Option<u64> => example("20480");
-            /// Lines a page, 1 to 1000; 100 unless given.
+            /// Maximum number of lines to return, 1 to 1000. Default: 100.
             "Limit" limit: Option<u64> => range(1, 1000), example("100");
         }
         response: DescribeEtcdMemberLogResponse {
-            /// The lines, the oldest first.
+            /// The log lines, oldest first.
             "Lines" lines: Vec<String> => example("[\"ready to serve client requests\"]");
-            /// Where the lines after these begin.
+            /// Value to pass as From to get the following lines.
             "Next" next: u64 => example("20480");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Member":"0"}"#,

@@ -3,17 +3,17 @@
 use crate::structures::{AttachEntityOfPolicy, AttachPolicyInfo, StrategyInfo};
 
 action! {
-    /// Writes a policy. A document that says anything that is not known is refused, with what to change.
+    /// Creates an access policy. A document with unknown elements is rejected, and the error explains what to change.
     changes CreatePolicy in "policy" {
         product: Cam,
         access: Write on Account,
         errors: [InvalidParameterValue, LimitExceeded, ResourceInUse],
         request: CreatePolicyRequest {
-            /// Name of the policy, 1 to 128 characters, which no other policy of the account has.
+            /// Name of the policy, 1 to 128 characters. Must be unique in the account.
             "PolicyName" policy_name: String => length(1, 128), example("one-instance");
-            /// What it says, as JSON, at most 6144 bytes.
+            /// The policy document as JSON, at most 6144 bytes.
             "PolicyDocument" policy_document: String => length(1, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");
-            /// What it is for, at most 300 characters.
+            /// Description of the policy, at most 300 characters.
             "Description" description: Option<String> => length(0, 300), example("");
         }
         response: CreatePolicyResponse {
@@ -26,13 +26,14 @@ action! {
 }
 
 action! {
-    /// Deletes policies. What they allowed and denied ends at once for everyone that they are attached to.
+    /// Deletes access policies. They immediately stop applying to all users, groups and roles that they are attached
+    /// to.
     changes DeletePolicy in "policy" {
         product: Cam,
         access: Destroy on Account,
         errors: [OperationDenied, ResourceNotFound],
         request: DeletePolicyRequest {
-            /// IDs of the policies, 1 to 100.
+            /// IDs of 1 to 100 policies.
             "PolicyId" policy_id: Vec<u64> => items(1, 100), example("[17698703]");
         }
         response: DeletePolicyResponse {}
@@ -42,19 +43,20 @@ action! {
 }
 
 action! {
-    /// Changes a policy, at once for everyone that it is attached to. What is left out stays as it is.
+    /// Updates an access policy. The change applies immediately wherever the policy is attached. Omitted parameters are
+    /// not changed.
     changes UpdatePolicy in "policy" {
         product: Cam,
         access: Write on Account,
         errors: [InvalidParameterValue, OperationDenied, ResourceInUse, ResourceNotFound],
         request: UpdatePolicyRequest {
-            /// ID of the policy; where it is left out, PolicyName says which.
+            /// ID of the policy. If omitted, PolicyName identifies the policy.
             "PolicyId" policy_id: Option<u64> => example("17698703");
-            /// Its new name, or, without PolicyId, the name that it has.
+            /// New name of the policy. If PolicyId is omitted, this is the current name of the policy to update.
             "PolicyName" policy_name: Option<String> => length(1, 128), example("one-instance");
-            /// What it is for, at most 300 characters.
+            /// Description of the policy, at most 300 characters.
             "Description" description: Option<String> => length(0, 300), example("");
-            /// What it says, as JSON, at most 6144 bytes.
+            /// The policy document as JSON, at most 6144 bytes.
             "PolicyDocument" policy_document: Option<String> => length(1, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");
         }
         response: UpdatePolicyResponse {
@@ -67,7 +69,7 @@ action! {
 }
 
 action! {
-    /// Shows a policy with its document.
+    /// Returns an access policy with its document.
     reads GetPolicy in "policy" {
         product: Cam,
         access: Read on Account,
@@ -77,17 +79,17 @@ action! {
             "PolicyId" policy_id: u64 => example("17698703");
         }
         response: GetPolicyResponse {
-            /// Its name.
+            /// Name of the policy.
             "PolicyName" policy_name: String => example("one-instance");
-            /// What it is for.
+            /// Description of the policy.
             "Description" description: String => example("");
-            /// 1: one of the account's own, 2: a preset.
+            /// 1 for a custom policy, 2 for a preset policy.
             "Type" kind: u64 => example("1");
-            /// When it was made, in UTC; empty for a preset.
+            /// Creation time in UTC. Empty for a preset policy.
             "AddTime" add_time: String => example("2026-12-24 10:00:00");
-            /// When it was last changed, in UTC; empty for a preset.
+            /// Time of the last update in UTC. Empty for a preset policy.
             "UpdateTime" update_time: String => example("2026-12-24 10:00:00");
-            /// What it says, as it was written.
+            /// The policy document, exactly as it was submitted.
             "PolicyDocument" policy_document: String => example("{\"version\":\"2.0\",\"statement\":[]}");
         }
         example_request: r#"{"PolicyId":17698703}"#,
@@ -96,25 +98,25 @@ action! {
 }
 
 action! {
-    /// Lists the presets and the account's own policies.
+    /// Lists the preset policies and the account's custom policies.
     reads ListPolicies in "policy" {
         product: Cam,
         access: Read on Account,
         errors: [],
         request: ListPoliciesRequest {
-            /// How many policies to answer with, 1 to 200; 20 unless given.
+            /// Number of policies per page, 1 to 200. Default: 20.
             "Rp" rp: Option<u64> => range(1, 200), example("20");
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: Option<u64> => range(1, 200), example("1");
-            /// All; QCS: presets only; Local: the account's own only.
+            /// Which policies to list: All, QCS (preset policies only) or Local (custom policies only).
             "Scope" scope: Option<String> => values(&["All", "QCS", "Local"]), example("All");
-            /// A part of the name.
+            /// Returns only policies whose name contains this text.
             "Keyword" keyword: Option<String> => length(0, 128), example("instance");
         }
         response: ListPoliciesResponse {
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("1");
-            /// The policies of this page.
+            /// The policies on this page.
             "List" list: Option<Vec<StrategyInfo>>;
         }
         example_request: r#"{"Scope":"Local"}"#,
@@ -123,7 +125,7 @@ action! {
 }
 
 action! {
-    /// Attaches a policy to a sub-user: it holds from its next request on.
+    /// Attaches a policy to a sub-user. The policy applies from the user's next request.
     changes AttachUserPolicy in "policy" {
         product: Cam,
         access: Write on Account,
@@ -131,7 +133,7 @@ action! {
         request: AttachUserPolicyRequest {
             /// ID of the policy.
             "PolicyId" policy_id: u64 => example("17698703");
-            /// Number of the user.
+            /// Numeric ID of the user.
             "AttachUin" attach_uin: u64 => example("100000000011");
         }
         response: AttachUserPolicyResponse {}
@@ -141,7 +143,7 @@ action! {
 }
 
 action! {
-    /// Detaches a policy from a sub-user: it ends with its next request.
+    /// Detaches a policy from a sub-user. The change applies from the user's next request.
     changes DetachUserPolicy in "policy" {
         product: Cam,
         access: Write on Account,
@@ -149,7 +151,7 @@ action! {
         request: DetachUserPolicyRequest {
             /// ID of the policy.
             "PolicyId" policy_id: u64 => example("17698703");
-            /// Number of the user.
+            /// Numeric ID of the user.
             "DetachUin" detach_uin: u64 => example("100000000011");
         }
         response: DetachUserPolicyResponse {}
@@ -159,23 +161,23 @@ action! {
 }
 
 action! {
-    /// Lists the policies that are attached to a sub-user.
+    /// Lists the policies attached to a sub-user.
     reads ListAttachedUserPolicies in "policy" {
         product: Cam,
         access: Read on Account,
         errors: [OperationDenied, ResourceNotFound],
         request: ListAttachedUserPoliciesRequest {
-            /// Number of the user.
+            /// Numeric ID of the user.
             "TargetUin" target_uin: u64 => example("100000000011");
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: Option<u64> => range(1, 200), example("1");
-            /// How many policies to answer with, 1 to 200; 20 unless given.
+            /// Number of policies per page, 1 to 200. Default: 20.
             "Rp" rp: Option<u64> => range(1, 200), example("20");
         }
         response: ListAttachedUserPoliciesResponse {
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("1");
-            /// The policies of this page.
+            /// The policies on this page.
             "List" list: Option<Vec<AttachPolicyInfo>>;
         }
         example_request: r#"{"TargetUin":100000000011}"#,
@@ -184,7 +186,7 @@ action! {
 }
 
 action! {
-    /// Lists the users and roles that a policy is attached to.
+    /// Lists the users, groups and roles that a policy is attached to.
     reads ListEntitiesForPolicy in "policy" {
         product: Cam,
         access: Read on Account,
@@ -192,17 +194,17 @@ action! {
         request: ListEntitiesForPolicyRequest {
             /// ID of the policy.
             "PolicyId" policy_id: u64 => example("17698703");
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: Option<u64> => range(1, 200), example("1");
-            /// How many of them to answer with, 1 to 200; 20 unless given.
+            /// Number of results per page, 1 to 200. Default: 20.
             "Rp" rp: Option<u64> => range(1, 200), example("20");
-            /// All, User or Role.
+            /// Which type of entity to list: All, User, Group or Role.
             "EntityFilter" entity_filter: Option<String> => values(&["All", "User", "Group", "Role"]), example("All");
         }
         response: ListEntitiesForPolicyResponse {
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("1");
-            /// Those of this page.
+            /// The users, groups and roles on this page.
             "List" list: Option<Vec<AttachEntityOfPolicy>>;
         }
         example_request: r#"{"PolicyId":17698703}"#,
@@ -211,30 +213,31 @@ action! {
 }
 
 action! {
-    /// Tells whether a sub-user may do something, and which statement of which policy decides. Nothing is done.
+    /// Checks whether a sub-user is allowed to call an action, and returns the policy statement that decides it. The
+    /// action is not run.
     reads TestUserAccess in "policy" {
         product: Cam,
         access: Read on Account,
         extension: true,
         errors: [InvalidParameterValue, ResourceNotFound],
         request: TestUserAccessRequest {
-            /// Number of the user.
+            /// Numeric ID of the user.
             "TargetUin" target_uin: u64 => example("100000000011");
             /// The action, such as DeleteEtcdInstance.
             "ActionName" action_name: String => length(1, 64), example("DeleteEtcdInstance");
-            /// ID of the instance or Prometheus instance; all where it is left out.
+            /// ID of the etcd instance or Prometheus instance. Default: all resources.
             "ResourceId" resource_id: Option<String> => length(0, 64), example("etcd-abcd1234");
-            /// The region; where it is left out, that of the request.
+            /// Region of the resource. Default: the region of this request.
             "ResourceRegion" resource_region: Option<String> => length(0, 64), example("ap-guangzhou");
-            /// Where the request would come from; where it is left out, where this one comes from.
+            /// Source IP address to test with. Default: the source address of this request.
             "SourceIp" source_ip: Option<String> => length(0, 64), example("192.0.2.7");
         }
         response: TestUserAccessResponse {
-            /// Whether it may.
+            /// Whether the action is allowed.
             "Allowed" allowed: bool => example("false");
-            /// What decides, in the language of the request.
+            /// Why the action is allowed or denied, in the language of the request.
             "Reason" reason: String => example("no policy allows it");
-            /// The resource, as policies name it.
+            /// The resource name as it is written in policies.
             "Resource" resource: String => example("qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234");
         }
         example_request: r#"{"TargetUin":100000000011,"ActionName":"DeleteEtcdInstance","ResourceId":"etcd-abcd1234"}"#,

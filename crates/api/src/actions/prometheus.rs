@@ -4,19 +4,19 @@
 use crate::structures::EtcdPrometheus;
 
 action! {
-    /// Lists the Prometheus instances that instances of the region can be watched by: those that were made with one,
-    /// and those that run elsewhere and are named in the service's settings.
+    /// Lists the Prometheus instances that can monitor etcd instances in the region. The list includes those that cetcd
+    /// created and external ones from the server settings.
     reads DescribeEtcdPrometheus in "etcd" {
         access: Read on Each,
         extension: true,
         errors: [InternalErrorUnexpectedInternal],
         request: DescribeEtcdPrometheusRequest {
-            /// IDs of Prometheus instances; all unless given. Unknown ones are left out of the answer.
+            /// IDs of the Prometheus instances to return. Unknown IDs are ignored. Default: all.
             "PrometheusIds" prometheus_ids: Option<Vec<String>> => items(0, 100), length(1, 64),
                 example("[\"prom-abcd1234\"]");
         }
         response: DescribeEtcdPrometheusResponse {
-            /// The Prometheus instances, by ID.
+            /// The Prometheus instances, sorted by ID.
             "Prometheus" prometheus: Option<Vec<EtcdPrometheus>>;
         }
         example_request: r#"{"PrometheusIds":["prom-abcd1234"]}"#,
@@ -25,7 +25,7 @@ action! {
 }
 
 action! {
-    /// Gets what the user of a Prometheus instance is let in by. Nothing of one that runs elsewhere.
+    /// Returns the URL and login credentials of a Prometheus instance. Not available for an external Prometheus.
     reads DescribeEtcdPrometheusAccess in "etcd" {
         access: Secret on Prometheus("PrometheusId"),
         extension: true,
@@ -35,15 +35,15 @@ action! {
             "PrometheusId" prometheus_id: String => length(1, 64), example("prom-abcd1234");
         }
         response: DescribeEtcdPrometheusAccessResponse {
-            /// Where it answers, PromQL too.
+            /// URL of Prometheus, which also serves PromQL queries.
             "Url" url: String => example("http://127.74.1.4:9090");
-            /// Its one user.
+            /// Name of the only Prometheus user.
             "User" user: String => example("cetcd");
-            /// The user's password, for basic authentication.
+            /// Password of that user, for basic authentication.
             "Password" password: String => sensitive(), example("k3v9…");
-            /// Where its Grafana answers; null where none is run.
+            /// URL of Grafana. Null if this Prometheus instance has no Grafana.
             "GrafanaUrl" grafana_url: Option<String> => example("http://127.74.1.4:3000");
-            /// The user of Grafana, whose password was given when it was made.
+            /// Grafana user name. Its password was set when the Prometheus instance was created.
             "GrafanaUserName" grafana_user_name: String => example("admin");
         }
         example_request: r#"{"PrometheusId":"prom-abcd1234"}"#,
@@ -52,8 +52,8 @@ action! {
 }
 
 action! {
-    /// Deletes a Prometheus instance with all that it kept. Refused while it is to watch an instance, and for one that
-    /// runs elsewhere.
+    /// Deletes a Prometheus instance and all its data. The request is refused if an etcd instance still uses it, or if
+    /// it is external.
     changes DeleteEtcdPrometheus in "etcd" {
         access: Destroy on Prometheus("PrometheusId"),
         extension: true,

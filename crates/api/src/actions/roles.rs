@@ -3,19 +3,20 @@
 use crate::structures::{AttachedPolicyOfRole, Credentials, RoleInfo};
 
 action! {
-    /// Makes a role. It may do nothing until a policy is attached to it.
+    /// Creates a role. The role has no permissions until a policy is attached to it.
     changes CreateRole in "role" {
         product: Cam,
         access: Write on Account,
         errors: [InvalidParameterValue, LimitExceeded, ResourceInUse],
         request: CreateRoleRequest {
-            /// Name of the role, 1 to 128 characters, which no other role of the account has.
+            /// Name of the role, 1 to 128 characters. Must be unique in the account.
             "RoleName" role_name: String => length(1, 128), example("deployer");
-            /// Who may take it on, as JSON: a policy for `name/sts:AssumeRole` with a `principal`, at most 6144 bytes.
+            /// The trust policy, which specifies who may assume the role. It is a JSON policy for `name/sts:AssumeRole`
+            /// with a `principal`, at most 6144 bytes.
             "PolicyDocument" policy_document: String => length(1, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");
-            /// What it is for, at most 300 characters.
+            /// Description of the role, at most 300 characters.
             "Description" description: Option<String> => length(0, 300), example("");
-            /// How long one may have it at a time, in seconds: 7200 unless given, at most 43200.
+            /// Maximum duration of a role session in seconds, up to 43200. Default: 7200.
             "SessionDuration" session_duration: Option<u64> => range(1, 43_200), example("7200");
         }
         response: CreateRoleResponse {
@@ -28,13 +29,13 @@ action! {
 }
 
 action! {
-    /// Deletes a role. Temporary key pairs of it may do nothing more.
+    /// Deletes a role. Temporary credentials issued for the role lose all permissions.
     changes DeleteRole in "role" {
         product: Cam,
         access: Destroy on Account,
         errors: [ResourceNotFound],
         request: DeleteRoleRequest {
-            /// ID of the role; this or RoleName.
+            /// ID of the role. Specify either RoleId or RoleName.
             "RoleId" role_id: Option<String> => length(0, 20), example("4611686018427397919");
             /// Name of the role.
             "RoleName" role_name: Option<String> => length(0, 128), example("deployer");
@@ -46,13 +47,13 @@ action! {
 }
 
 action! {
-    /// Shows a role with who may take it on.
+    /// Returns a role with its trust policy.
     reads GetRole in "role" {
         product: Cam,
         access: Read on Account,
         errors: [ResourceNotFound],
         request: GetRoleRequest {
-            /// ID of the role; this or RoleName.
+            /// ID of the role. Specify either RoleId or RoleName.
             "RoleId" role_id: Option<String> => length(0, 20), example("4611686018427397919");
             /// Name of the role.
             "RoleName" role_name: Option<String> => length(0, 128), example("deployer");
@@ -67,21 +68,21 @@ action! {
 }
 
 action! {
-    /// Lists the roles of the account, the oldest first.
+    /// Lists the roles in the account, oldest first.
     reads DescribeRoleList in "role" {
         product: Cam,
         access: Read on Account,
         errors: [],
         request: DescribeRoleListRequest {
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: u64 => range(1, 1000), example("1");
-            /// How many roles to answer with, 1 to 200.
+            /// Number of roles per page, 1 to 200.
             "Rp" rp: u64 => range(1, 200), example("20");
         }
         response: DescribeRoleListResponse {
-            /// The roles of this page.
+            /// The roles on this page.
             "List" list: Option<Vec<RoleInfo>>;
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("0");
         }
         example_request: r#"{"Page":1,"Rp":20}"#,
@@ -90,15 +91,16 @@ action! {
 }
 
 action! {
-    /// Changes who may take a role on. Temporary key pairs of it go on until their time is over.
+    /// Changes who may assume a role. Temporary credentials that were already issued stay valid until they expire.
     changes UpdateAssumeRolePolicy in "role" {
         product: Cam,
         access: Write on Account,
         errors: [InvalidParameterValue, ResourceInUse, ResourceNotFound],
         request: UpdateAssumeRolePolicyRequest {
-            /// Who may take it on, as JSON: a policy for `name/sts:AssumeRole` with a `principal`, at most 6144 bytes.
+            /// The trust policy, which specifies who may assume the role. It is a JSON policy for `name/sts:AssumeRole`
+            /// with a `principal`, at most 6144 bytes.
             "PolicyDocument" policy_document: String => length(1, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");
-            /// ID of the role; this or RoleName.
+            /// ID of the role. Specify either RoleId or RoleName.
             "RoleId" role_id: Option<String> => length(0, 20), example("4611686018427397919");
             /// Name of the role.
             "RoleName" role_name: Option<String> => length(0, 128), example("deployer");
@@ -110,15 +112,15 @@ action! {
 }
 
 action! {
-    /// Attaches a policy to a role: it holds from the next request on.
+    /// Attaches a policy to a role. The policy applies from the next request.
     changes AttachRolePolicy in "role" {
         product: Cam,
         access: Write on Account,
         errors: [LimitExceeded, ResourceInUse, ResourceNotFound],
         request: AttachRolePolicyRequest {
-            /// ID of the policy; this or PolicyName.
+            /// ID of the policy. Specify either PolicyId or PolicyName.
             "PolicyId" policy_id: Option<u64> => example("17698703");
-            /// ID of the role; this or AttachRoleName.
+            /// ID of the role. Specify either AttachRoleId or AttachRoleName.
             "AttachRoleId" attach_role_id: Option<String> => length(0, 20), example("4611686018427397919");
             /// Name of the role.
             "AttachRoleName" attach_role_name: Option<String> => length(0, 128), example("deployer");
@@ -132,15 +134,15 @@ action! {
 }
 
 action! {
-    /// Detaches a policy from a role: it ends with the next request.
+    /// Detaches a policy from a role. The change applies from the next request.
     changes DetachRolePolicy in "role" {
         product: Cam,
         access: Write on Account,
         errors: [ResourceInUse, ResourceNotFound],
         request: DetachRolePolicyRequest {
-            /// ID of the policy; this or PolicyName.
+            /// ID of the policy. Specify either PolicyId or PolicyName.
             "PolicyId" policy_id: Option<u64> => example("17698703");
-            /// ID of the role; this or DetachRoleName.
+            /// ID of the role. Specify either DetachRoleId or DetachRoleName.
             "DetachRoleId" detach_role_id: Option<String> => length(0, 20), example("4611686018427397919");
             /// Name of the role.
             "DetachRoleName" detach_role_name: Option<String> => length(0, 128), example("deployer");
@@ -154,25 +156,25 @@ action! {
 }
 
 action! {
-    /// Lists the policies that are attached to a role.
+    /// Lists the policies attached to a role.
     reads ListAttachedRolePolicies in "role" {
         product: Cam,
         access: Read on Account,
         errors: [ResourceNotFound],
         request: ListAttachedRolePoliciesRequest {
-            /// Which page, from 1.
+            /// Page number, starting at 1.
             "Page" page: u64 => range(1, 1000), example("1");
-            /// How many policies to answer with, 1 to 200.
+            /// Number of policies per page, 1 to 200.
             "Rp" rp: u64 => range(1, 200), example("20");
-            /// ID of the role; this or RoleName.
+            /// ID of the role. Specify either RoleId or RoleName.
             "RoleId" role_id: Option<String> => length(0, 20), example("4611686018427397919");
             /// Name of the role.
             "RoleName" role_name: Option<String> => length(0, 128), example("deployer");
         }
         response: ListAttachedRolePoliciesResponse {
-            /// The policies of this page.
+            /// The policies on this page.
             "List" list: Option<Vec<AttachedPolicyOfRole>>;
-            /// How many there are, on all pages.
+            /// Total number of results across all pages.
             "TotalNum" total_num: u64 => example("0");
         }
         example_request: r#"{"Page":1,"Rp":20,"RoleName":"deployer"}"#,
@@ -181,28 +183,29 @@ action! {
 }
 
 action! {
-    /// Makes a temporary key pair that may do what a role may. The role has to trust the caller, and a sub-user needs a policy
-    /// that allows it `sts:AssumeRole`. The role can be of another account.
+    /// Issues temporary credentials with the permissions of a role. The role must trust the caller, and a sub-user also
+    /// needs a policy that allows `sts:AssumeRole`. The role can belong to another account.
     changes AssumeRole in "identity" {
         product: Sts,
         access: Secret on Account,
         errors: [InvalidParameterValue, OperationDenied, ResourceNotFound],
         request: AssumeRoleRequest {
-            /// The role, by ID or by name.
+            /// ARN of the role, containing either its ID or its name.
             "RoleArn" role_arn: String => length(1, 256), example("qcs::cam::uin/100000000001:roleName/deployer");
-            /// A name for the session, 1 to 64 characters, by which the audit log knows it.
+            /// Session name to record in the audit log, 1 to 64 characters.
             "RoleSessionName" role_session_name: String => length(1, 64), example("build");
-            /// How long it is good, in seconds: as long as the role allows unless given.
+            /// Lifetime of the credentials in seconds. Default: the maximum that the role allows.
             "DurationSeconds" duration_seconds: Option<u64> => range(1, 43_200), example("1800");
-            /// What it may do at most, as a policy document of at most 2048 bytes; it may be URL-encoded.
+            /// A policy document that limits the permissions of the credentials, at most 2048 bytes. It may be
+            /// URL-encoded.
             "Policy" policy: Option<String> => length(0, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");
         }
         response: AssumeRoleResponse {
-            /// The key pair with its token.
+            /// The temporary key pair and its token.
             "Credentials" credentials: Credentials;
-            /// When it ends, in seconds since 1970.
+            /// When the credentials expire, as a Unix timestamp in seconds.
             "ExpiredTime" expired_time: i64 => example("1798106400");
-            /// The same as text, in UTC.
+            /// When the credentials expire, as text in UTC.
             "Expiration" expiration: String => example("2026-12-24T10:00:00Z");
         }
         example_request: r#"{"RoleArn":"qcs::cam::uin/100000000001:roleName/deployer","RoleSessionName":"build"}"#,
@@ -211,31 +214,31 @@ action! {
 }
 
 action! {
-    /// Makes a temporary key pair that may do what a role may. Who asks is said by a token of an identity provider that the
-    /// role trusts: of a job in GitHub Actions or GitLab, a Kubernetes service account, a company's login. The request is not
-    /// signed; clients send `Authorization: SKIP`.
+    /// Issues temporary credentials with the permissions of a role, in exchange for a token from an identity provider
+    /// that the role trusts. The token can come from a GitHub Actions or GitLab job, a Kubernetes service account or a
+    /// company's single sign-on. The request is not signed: clients send `Authorization: SKIP`.
     changes AssumeRoleWithWebIdentity in "identity" {
         product: Sts,
         access: Secret on Caller,
         errors: [AuthFailureTokenFailure, InvalidParameterValue, ResourceNotFound, ResourceUnavailable],
         request: AssumeRoleWithWebIdentityRequest {
-            /// The provider, as the setting `identity.providers` names it.
+            /// Name of the identity provider in the server setting `identity.providers`.
             "ProviderId" provider_id: String => length(1, 64), example("github");
-            /// The provider's token, a JWT for the audience of the setting `identity.audience`.
+            /// A JWT from the provider. Its audience must match the server setting `identity.audience`.
             "WebIdentityToken" web_identity_token: String => length(1, 16_384), sensitive(), example("eyJhbGciOiJSUzI1NiJ9.e30.c2ln");
-            /// The role, by ID or by name.
+            /// ARN of the role, containing either its ID or its name.
             "RoleArn" role_arn: String => length(1, 256), example("qcs::cam::uin/100000000001:roleName/deployer");
-            /// A name for the session, 1 to 64 characters, by which the audit log knows it.
+            /// Session name to record in the audit log, 1 to 64 characters.
             "RoleSessionName" role_session_name: String => length(1, 64), example("build");
-            /// How long it is good, in seconds: as long as the role allows unless given.
+            /// Lifetime of the credentials in seconds. Default: the maximum that the role allows.
             "DurationSeconds" duration_seconds: Option<i64> => range(1, 43_200), example("1800");
         }
         response: AssumeRoleWithWebIdentityResponse {
-            /// When it ends, in seconds since 1970.
+            /// When the credentials expire, as a Unix timestamp in seconds.
             "ExpiredTime" expired_time: u64 => example("1798106400");
-            /// The same as text, in UTC.
+            /// When the credentials expire, as text in UTC.
             "Expiration" expiration: String => example("2026-12-24T10:00:00Z");
-            /// The key pair with its token.
+            /// The temporary key pair and its token.
             "Credentials" credentials: Credentials;
         }
         example_request: r#"{"ProviderId":"github","WebIdentityToken":"eyJhbGciOiJSUzI1NiJ9.e30.c2ln","RoleArn":"qcs::cam::uin/100000000001:roleName/deployer","RoleSessionName":"build"}"#,

@@ -3,7 +3,7 @@
 use crate::structures::EtcdSilence;
 
 action! {
-    /// Lists the silences of an instance that have not ended.
+    /// Lists the alert silences of an instance that have not expired.
     reads DescribeEtcdSilences in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -13,9 +13,9 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdSilencesResponse {
-            /// Whether the service has an Alertmanager. Without one there are no silences.
+            /// Whether the server has an Alertmanager configured. Silences require one.
             "Enabled" enabled: bool => example("true");
-            /// The silences, in the order in which they end.
+            /// The silences, sorted by end time.
             "Silences" silences: Option<Vec<EtcdSilence>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -24,8 +24,8 @@ action! {
 }
 
 action! {
-    /// Keeps the Alertmanager from notifying of an instance's alerts for a while. Healing, conditions and webhooks continue.
-    /// An instance has at most 20 silences.
+    /// Silences the Alertmanager notifications for an instance for a limited time. Automatic repair, health conditions
+    /// and webhooks are not affected. An instance can have at most 20 silences.
     changes CreateEtcdSilence in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -36,11 +36,11 @@ action! {
         request: CreateEtcdSilenceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// For how long, from a minute to 30 days.
+            /// Duration of the silence in seconds, 60 to 2592000 (30 days).
             "Seconds" seconds: u64 => range(60, 2_592_000), example("7200");
-            /// Why, for the next person; at most 256 characters.
+            /// Reason for the silence, shown to other operators. At most 256 characters.
             "Note" note: String => length(1, 256), example("a disk is replaced");
-            /// Only the alerts of this condition; all of the instance unless given.
+            /// Silences only the alerts for this health condition. Default: all alerts of the instance.
             "Condition" condition: Option<String> => length(1, 64), example("MembersHealthy");
         }
         response: CreateEtcdSilenceResponse {
@@ -53,7 +53,7 @@ action! {
 }
 
 action! {
-    /// Ends a silence of an instance before its time.
+    /// Ends a silence early.
     changes DeleteEtcdSilence in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,

@@ -15,7 +15,7 @@ action! {
             "InstanceId" instance_id: String => aliases(&["InstancedId"]), example("etcd-abcd1345");
             /// Name of the snapshot, 1 to 128 characters.
             "SnapshotName" snapshot_name: String => length(1, 128), example("test");
-            /// Name of the etcd user that takes the snapshot, where authentication is on.
+            /// Name of the etcd user that takes the snapshot if authentication is on.
             "User" user: Option<String> => length(0, 64), example("test");
             /// Password of that user.
             "Password" password: Option<String> => length(0, 128), sensitive(), example("123");
@@ -45,7 +45,7 @@ action! {
 }
 
 action! {
-    /// Makes a policy that takes snapshots of an instance.
+    /// Creates a backup policy, which takes snapshots of an instance on a schedule.
     changes CreateEtcdSnapshotPolicy in "etcd" {
         access: Write on Instance("InstanceId"),
         errors: [
@@ -57,7 +57,7 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the policy, 1 to 128 characters.
             "SnapshotPolicyName" snapshot_policy_name: String => length(1, 128), example("test");
-            /// How its backups are taken and kept.
+            /// Backup schedule and retention.
             "BackupSettings" backup_settings: Option<EtcdBackupSettings>;
         }
         response: CreateEtcdSnapshotPolicyResponse {}
@@ -67,7 +67,7 @@ action! {
 }
 
 action! {
-    /// Lists the policies that take snapshots of an instance.
+    /// Lists the backup policies of an instance.
     reads DescribeEtcdSnapshotPolicies in "etcd" {
         access: Read on Instance("InstanceId"),
         errors: [
@@ -88,7 +88,7 @@ action! {
 }
 
 action! {
-    /// Changes a policy that takes snapshots of an instance.
+    /// Changes a backup policy.
     changes ModifyEtcdSnapshotPolicy in "etcd" {
         access: Write on Instance("InstanceId"),
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
@@ -97,7 +97,7 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the policy, 1 to 128 characters.
             "SnapshotPolicyName" snapshot_policy_name: String => length(1, 128), example("test");
-            /// How its backups are taken and kept.
+            /// Backup schedule and retention.
             "BackupSettings" backup_settings: EtcdBackupSettings;
         }
         response: ModifyEtcdSnapshotPolicyResponse {}

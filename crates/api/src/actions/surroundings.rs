@@ -18,7 +18,7 @@ action! {
 }
 
 action! {
-    /// Lists the versions of etcd that instances can have.
+    /// Lists the etcd versions available for instances.
     reads DescribeEtcdAvailableVersions in "etcd" {
         access: Read on Each,
         errors: [InternalErrorUnexpectedInternal],
@@ -33,13 +33,13 @@ action! {
 }
 
 action! {
-    /// Shows how many instances the account may have in the region.
+    /// Returns the account's instance quota in the region.
     reads DescribeEtcdQuota in "etcd" {
         access: Read on Each,
         errors: [InternalErrorUnexpectedInternal],
         request: DescribeEtcdQuotaRequest {}
         response: DescribeEtcdQuotaResponse {
-            /// How many instances the account may have.
+            /// Maximum number of instances that the account may have.
             "QuotaLimit" quota_limit: u64 => example("5");
         }
         example_request: "{}",
@@ -48,14 +48,14 @@ action! {
 }
 
 action! {
-    /// Lists the subnets of the region that instances and their members can be in.
+    /// Lists the subnets in the region that are available for instances and their members.
     reads DescribeEtcdSubnets in "etcd" {
         access: Read on Each,
         extension: true,
         errors: [InternalErrorUnexpectedInternal],
         request: DescribeEtcdSubnetsRequest {}
         response: DescribeEtcdSubnetsResponse {
-            /// The subnets, VPC by VPC.
+            /// The subnets, grouped by VPC.
             "Subnets" subnets: Option<Vec<EtcdSubnet>>;
         }
         example_request: "{}",

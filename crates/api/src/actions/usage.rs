@@ -3,32 +3,32 @@
 use crate::structures::EtcdUsage;
 
 action! {
-    /// Tells what the account's instances in the region have used, by day and instance, those included that were deleted since.
-    /// The last hour may be missing.
+    /// Returns the resource usage of the account's instances in the region, per day and instance. Deleted instances are
+    /// included. The last hour may be missing.
     reads DescribeEtcdUsage in "etcd" {
         access: Read on Each,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterValue],
         request: DescribeEtcdUsageRequest {
-            /// The first day, by UTC; the first of this month unless given.
+            /// First day to report, in UTC. Default: the first day of this month.
             "From" from: Option<String> => length(10, 10), example("2026-12-01");
-            /// The last day; today unless given. At most 396 days after From.
+            /// Last day to report, at most 396 days after From. Default: today.
             "To" to: Option<String> => length(10, 10), example("2026-12-24");
-            /// Only these instances, at most 100; all unless given.
+            /// IDs of at most 100 instances to report. Default: all instances.
             "InstanceIds" instance_ids: Option<Vec<String>> => items(1, 100), length(1, 64), example("[\"etcd-abcd1234\"]");
-            /// How many rows to leave out at the beginning; 0 unless given.
+            /// Number of rows to skip. Default: 0.
             "Offset" offset: Option<u64> => example("0");
-            /// Rows a page, 1 to 1000; 1000 unless given.
+            /// Maximum number of rows to return, 1 to 1000. Default: 1000.
             "Limit" limit: Option<u64> => range(1, 1000), example("1000");
         }
         response: DescribeEtcdUsageResponse {
-            /// One row for each day and instance, by day.
+            /// One row per day and instance, sorted by day.
             "Usage" usage: Option<Vec<EtcdUsage>>;
-            /// The sum of all rows, not of this page alone.
+            /// The sum of all rows across all pages.
             "Total" total: EtcdUsage;
-            /// How many rows there are.
+            /// Total number of rows.
             "TotalCount" total_count: u64 => example("1");
-            /// What costs are in; null where the service has no prices.
+            /// Currency of the costs. Null if the server has no prices configured.
             "Currency" currency: Option<String> => example("CNY");
         }
         example_request: r#"{"From":"2026-12-24","To":"2026-12-24"}"#,

@@ -3,31 +3,31 @@
 use crate::structures::{AccessKey, AccessKeyDetail, Credentials, SecretIdLastUsed, SubAccountInfo};
 
 action! {
-    /// Makes a sub-user. It may do nothing until a policy is attached to it.
+    /// Creates a sub-user. The user has no permissions until a policy is attached to it.
     changes AddUser in "user" {
         product: Cam,
         access: Write on Account,
         errors: [LimitExceeded, ResourceInUse],
         request: AddUserRequest {
-            /// Name of the user, 1 to 64 characters, which no other user of the account has.
+            /// Name of the user, 1 to 64 characters. Must be unique in the account.
             "Name" name: String => length(1, 64), example("ci");
-            /// What is to be noted about it, at most 256 characters.
+            /// A note about the user, at most 256 characters.
             "Remark" remark: Option<String> => length(0, 256), example("deploys");
-            /// Whether it can sign in to the console with a password: only 0, since that takes a key pair here.
+            /// Must be 0. The console does not support password sign-in and uses key pairs instead.
             "ConsoleLogin" console_login: Option<u64> => one_of(&[0]), example("0");
-            /// 1: make a key pair for it at once.
+            /// Set to 1 to also create a key pair for the user.
             "UseApi" use_api: Option<u64> => one_of(&[0, 1]), example("1");
         }
         response: AddUserResponse {
-            /// Number of the user.
+            /// Numeric ID of the user.
             "Uin" uin: u64 => example("100000000011");
-            /// Its name.
+            /// Name of the user.
             "Name" name: String => example("ci");
-            /// The public half of its key pair; null where none was made.
+            /// SecretId of the new key pair. Null if no key pair was created.
             "SecretId" secret_id: Option<String> => example("AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE");
-            /// The secret half, which is not shown again.
+            /// SecretKey of the new key pair. It is returned only this once.
             "SecretKey" secret_key: Option<String> => sensitive(), example("Gu5t9xGARNpq86cd98joQYCN3EXAMPLE");
-            /// The same as Uin.
+            /// Same value as Uin.
             "Uid" uid: u64 => example("100000000011");
         }
         example_request: r#"{"Name":"ci","UseApi":1}"#,
@@ -36,7 +36,7 @@ action! {
 }
 
 action! {
-    /// Deletes a sub-user with its key pairs, which end at once.
+    /// Deletes a sub-user and its key pairs. The key pairs stop working immediately.
     changes DeleteUser in "user" {
         product: Cam,
         access: Destroy on Account,
@@ -44,7 +44,7 @@ action! {
         request: DeleteUserRequest {
             /// Name of the user.
             "Name" name: String => length(1, 64), example("ci");
-            /// 1: also while it has key pairs. Else it is refused then.
+            /// Set to 1 to delete a user that still has key pairs. Otherwise such a request is refused.
             "Force" force: Option<u64> => one_of(&[0, 1]), example("1");
         }
         response: DeleteUserResponse {}
@@ -54,7 +54,7 @@ action! {
 }
 
 action! {
-    /// Shows a sub-user.
+    /// Returns a sub-user.
     reads GetUser in "user" {
         product: Cam,
         access: Read on Account,
@@ -64,15 +64,15 @@ action! {
             "Name" name: String => length(1, 64), example("ci");
         }
         response: GetUserResponse {
-            /// Number of the user.
+            /// Numeric ID of the user.
             "Uin" uin: u64 => example("100000000011");
-            /// Its name.
+            /// Name of the user.
             "Name" name: String => example("ci");
-            /// The same as Uin.
+            /// Same value as Uin.
             "Uid" uid: u64 => example("100000000011");
-            /// What was noted about it.
+            /// A note about the user.
             "Remark" remark: String => example("");
-            /// Always 0: the console is signed in to with a key pair.
+            /// Always 0. The console does not support password sign-in and uses key pairs instead.
             "ConsoleLogin" console_login: u64 => example("0");
         }
         example_request: r#"{"Name":"ci"}"#,
@@ -81,7 +81,7 @@ action! {
 }
 
 action! {
-    /// Changes what is noted about a sub-user.
+    /// Changes the note about a sub-user.
     changes UpdateUser in "user" {
         product: Cam,
         access: Write on Account,
@@ -89,9 +89,9 @@ action! {
         request: UpdateUserRequest {
             /// Name of the user.
             "Name" name: String => length(1, 64), example("ci");
-            /// What is to be noted about it, at most 256 characters; left out, it stays.
+            /// A note about the user, at most 256 characters. If omitted, the note is not changed.
             "Remark" remark: Option<String> => length(0, 256), example("deploys");
-            /// Only 0: the console is signed in to with a key pair.
+            /// Must be 0. The console does not support password sign-in and uses key pairs instead.
             "ConsoleLogin" console_login: Option<u64> => one_of(&[0]), example("0");
         }
         response: UpdateUserResponse {}
@@ -101,7 +101,7 @@ action! {
 }
 
 action! {
-    /// Lists the sub-users of the account, the oldest first.
+    /// Lists the sub-users in the account, oldest first.
     reads ListUsers in "user" {
         product: Cam,
         access: Read on Account,
@@ -117,13 +117,13 @@ action! {
 }
 
 action! {
-    /// Makes a key pair. A user has at most two.
+    /// Creates a key pair. A user can have at most two.
     changes CreateAccessKey in "key" {
         product: Cam,
         access: Secret on Account,
         errors: [LimitExceeded, OperationDenied, ResourceInUse, ResourceNotFound],
         request: CreateAccessKeyRequest {
-            /// Number of the user; the caller itself where it is left out.
+            /// Numeric ID of the user. Default: the caller.
             "TargetUin" target_uin: Option<u64> => example("100000000011");
         }
         response: CreateAccessKeyResponse {
@@ -136,15 +136,15 @@ action! {
 }
 
 action! {
-    /// Deletes a key pair, which ends at once.
+    /// Deletes a key pair. It stops working immediately.
     changes DeleteAccessKey in "key" {
         product: Cam,
         access: Destroy on Account,
         errors: [OperationDenied, ResourceInUse, ResourceNotFound],
         request: DeleteAccessKeyRequest {
-            /// The public half of the key pair.
+            /// SecretId of the key pair.
             "AccessKeyId" access_key_id: String => length(1, 64), example("AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE");
-            /// Number of the user whose it is; the caller itself where it is left out.
+            /// Numeric ID of the user that owns the key pair. Default: the caller.
             "TargetUin" target_uin: Option<u64> => example("100000000011");
         }
         response: DeleteAccessKeyResponse {}
@@ -154,17 +154,17 @@ action! {
 }
 
 action! {
-    /// Lets a key pair be used, or no longer.
+    /// Enables or disables a key pair.
     changes UpdateAccessKey in "key" {
         product: Cam,
         access: Write on Account,
         errors: [OperationDenied, ResourceInUse, ResourceNotFound],
         request: UpdateAccessKeyRequest {
-            /// The public half of the key pair.
+            /// SecretId of the key pair.
             "AccessKeyId" access_key_id: String => length(1, 64), example("AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE");
             /// Active or Inactive.
             "Status" status: String => values(&["Active", "Inactive"]), example("Inactive");
-            /// Number of the user whose it is; the caller itself where it is left out.
+            /// Numeric ID of the user that owns the key pair. Default: the caller.
             "TargetUin" target_uin: Option<u64> => example("100000000011");
         }
         response: UpdateAccessKeyResponse {}
@@ -174,13 +174,13 @@ action! {
 }
 
 action! {
-    /// Lists the key pairs of a user, without their secret halves.
+    /// Lists the key pairs of a user, without their secret keys.
     reads ListAccessKeys in "key" {
         product: Cam,
         access: Read on Account,
         errors: [ResourceNotFound],
         request: ListAccessKeysRequest {
-            /// Number of the user; the caller itself where it is left out.
+            /// Numeric ID of the user. Default: the caller.
             "TargetUin" target_uin: Option<u64> => example("100000000011");
         }
         response: ListAccessKeysResponse {
@@ -193,18 +193,18 @@ action! {
 }
 
 action! {
-    /// Tells when key pairs were last used, to the day: one that was not for long may be deleted.
+    /// Returns the day on which each key pair was last used. Use it to find unused key pairs to delete.
     reads GetSecurityLastUsed in "key" {
         product: Cam,
         access: Read on Account,
         errors: [ResourceNotFound],
         request: GetSecurityLastUsedRequest {
-            /// The public halves of the key pairs, at most 10.
+            /// SecretIds of at most 10 key pairs.
             "SecretIdList" secret_id_list: Vec<String> => items(1, 10), length(1, 64),
                 example("[\"AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE\"]");
         }
         response: GetSecurityLastUsedResponse {
-            /// One for each, in the same order.
+            /// One row per key pair, in the order of the request.
             "SecretIdLastUsedRows" secret_id_last_used_rows: Option<Vec<SecretIdLastUsed>>;
         }
         example_request: r#"{"SecretIdList":["AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE"]}"#,
@@ -213,22 +213,22 @@ action! {
 }
 
 action! {
-    /// Tells who is asking: whose key signed the request. Everyone may ask it.
+    /// Returns the identity that signed the request. No permission is required.
     reads GetCallerIdentity in "identity" {
         product: Sts,
         access: Read on Caller,
         errors: [],
         request: GetCallerIdentityRequest {}
         response: GetCallerIdentityResponse {
-            /// Name of the caller as a resource.
+            /// ARN of the caller.
             "Arn" arn: String => example("qcs::cam:100000000001:uin/100000000011");
-            /// Number of the account.
+            /// Numeric ID of the account.
             "AccountId" account_id: String => example("100000000001");
-            /// Number of the user.
+            /// Numeric ID of the user.
             "UserId" user_id: String => example("100000000011");
-            /// Number of the user whose key it is.
+            /// Numeric ID of the user that owns the key pair.
             "PrincipalId" principal_id: String => example("100000000011");
-            /// CAMUser.
+            /// Type of the caller: CAMUser, or CAMRole for an assumed role.
             "Type" kind: String => example("CAMUser");
         }
         example_request: "{}",
@@ -237,26 +237,29 @@ action! {
 }
 
 action! {
-    /// Makes a temporary key pair for the caller. It may do what both the caller and the policy given here may, and ends by
-    /// itself, or with the key pair that asked for it. Everyone may ask for one, but not with a temporary key pair.
+    /// Issues temporary credentials for the caller. They allow only what both the caller's permissions and the given
+    /// policy allow. They stop working when they expire or when the key pair that requested them stops working. No
+    /// permission is required, but the request cannot be signed with temporary credentials.
     changes GetFederationToken in "identity" {
         product: Sts,
         access: Secret on Caller,
         errors: [InvalidParameterValue, OperationDenied],
         request: GetFederationTokenRequest {
-            /// A name for the session, 1 to 64 characters, by which the audit log knows it.
+            /// Session name to record in the audit log, 1 to 64 characters.
             "Name" name: String => length(1, 64), example("build");
-            /// What it may do at most, as a policy document of at most 2048 bytes; it may be URL-encoded.
+            /// A policy document that limits the permissions of the credentials, at most 2048 bytes. It may be
+            /// URL-encoded.
             "Policy" policy: String => length(1, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");
-            /// How long it is good, in seconds: 1800 unless given; at most 7200 for the root user, 129600 for others.
+            /// Lifetime of the credentials in seconds: at most 7200 for the root user and 129600 for other users.
+            /// Default: 1800.
             "DurationSeconds" duration_seconds: Option<u64> => range(1, 129_600), example("1800");
         }
         response: GetFederationTokenResponse {
-            /// The key pair with its token.
+            /// The temporary key pair and its token.
             "Credentials" credentials: Credentials;
-            /// When it ends, in seconds since 1970.
+            /// When the credentials expire, as a Unix timestamp in seconds.
             "ExpiredTime" expired_time: u64 => example("1798106400");
-            /// The same as text, in UTC.
+            /// When the credentials expire, as text in UTC.
             "Expiration" expiration: String => example("2026-12-24T10:00:00Z");
         }
         example_request: r#"{"Name":"build","Policy":"{\"version\":\"2.0\",\"statement\":[{\"effect\":\"allow\",\"action\":\"cetcd:Describe*\",\"resource\":\"*\"}]}"}"#,

@@ -1,38 +1,38 @@
 //! The users and roles of a cluster. None is of the published document.
 
 structure! {
-    /// A user of a cluster. Not of the published document.
+    /// An etcd user. This structure is a cetcd extension.
     out EtcdUser {
-        /// Its name.
+        /// Name of the user.
         "Name" name: String => example("app");
-        /// Its roles, by name.
+        /// Names of the user's roles.
         "Roles" roles: Vec<String> => example("[\"app\"]");
     }
 }
 
 structure! {
-    /// A role of a cluster. Not of the published document.
+    /// An etcd role. This structure is a cetcd extension.
     out EtcdRole {
-        /// Its name.
+        /// Name of the role.
         "Name" name: String => example("app");
-        /// What it allows.
+        /// Permissions of the role.
         "Permissions" permissions: Vec<EtcdPermission>;
     }
 }
 
 structure! {
-    /// What a role may do with a range of keys. Not of the published document.
+    /// The permission of a role on a range of keys. This structure is a cetcd extension.
     both EtcdPermission {
-        /// read, write or readwrite.
+        /// Type of access: read, write or readwrite.
         "Type" kind: String => values(&["read", "write", "readwrite"]), example("readwrite");
-        /// The key; with Scope prefix what keys begin with, which may be empty for all.
+        /// The key. If Scope is `prefix`, this is the prefix, and an empty prefix matches all keys.
         "Key" key: String => length(0, 4096), example("/app/");
-        /// Which keys are meant: key (this one; so it is unless given), prefix (all that begin with Key), onward (Key and all
-        /// that come after it) or range (from Key to RangeEnd).
+        /// Which keys the permission covers: `key` (only Key, the default), `prefix` (all keys that start with Key),
+        /// `onward` (Key and all keys after it) or `range` (from Key to RangeEnd).
         "Scope" scope: Option<String> => values(&["key", "prefix", "onward", "range"]), example("prefix");
-        /// With Scope range: the first key that is not meant any more.
+        /// End of the range (exclusive), if Scope is `range`.
         "RangeEnd" range_end: Option<String> => length(0, 4096), example("/apq");
-        /// What Key and RangeEnd are written in: utf-8 unless given, or base64 where they are no text.
+        /// Encoding of Key and RangeEnd: utf-8 (the default), or base64 for binary keys.
         "Encoding" encoding: Option<String> => values(&["utf-8", "base64"]), example("utf-8");
     }
 }

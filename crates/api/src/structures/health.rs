@@ -1,128 +1,132 @@
 //! Structures of our own, beside the document's 19.
 
 structure! {
-    /// One metric of one member over time. Not of the published document.
+    /// The time series of one metric for one member. This structure is a cetcd extension.
     out EtcdMetricSeries {
-        /// What it is, for example FsyncLatency.
+        /// Name of the metric, such as FsyncLatency.
         "MetricName" metric_name: String => example("DatabaseSize");
-        /// What its values are in: bytes, count, cores, per second, or seconds at the 99th percentile.
+        /// Unit of the values: bytes, count, cores, per second, or seconds (99th percentile).
         "Unit" unit: String => example("bytes");
         /// Name of the member.
         "Member" member: String => example("etcd-abcd1234-etcd-0");
-        /// Seconds since 1970, rising. Moments at which nothing is known are left out.
+        /// Unix timestamps in seconds, in ascending order. Times without data are omitted.
         "Timestamps" timestamps: Vec<i64> => example("[1790000000]");
-        /// The value at each of them.
+        /// The value at each timestamp.
         "Values" values: Vec<f64> => example("[20480]");
     }
 }
 
 structure! {
-    /// Something that is, or should be, true of an instance. Not of the published document.
+    /// A health condition of an instance. This structure is a cetcd extension.
     out EtcdCondition {
-        /// What it is about, for example MembersHealthy or Quorum.
+        /// Type of the condition, such as MembersHealthy or Quorum.
         "Type" kind: String => example("MembersHealthy");
-        /// Whether the good state holds.
+        /// True if the condition is met, which is the healthy state.
         "Holds" holds: bool => example("true");
-        /// Why, with members and figures, in the request's language; empty where there is nothing to say.
+        /// Explanation with the affected members and measurements, in the language of the request. May be empty.
         "Reason" reason: String => example("member 2 has ended");
-        /// Since when it is so: RFC 3339, UTC.
+        /// When the condition entered its current state, RFC 3339 in UTC.
         "Since" since: String => example("2026-11-23T10:00:00Z");
-        /// What to do where the good state does not hold, in the request's language; empty where it does.
+        /// How to fix the problem, in the language of the request. Empty if the condition is met.
         "Advice" advice: String => example("");
     }
 }
 
 structure! {
-    /// What is being done for an instance, or waited for, and why. Not of the published document.
+    /// What cetcd is doing or waiting for on an instance, and why. This structure is a cetcd extension.
     out EtcdActivity {
-        /// The rule that decided it, as `docs/rules.md` lists them.
+        /// The controller rule that made the decision. `docs/rules.md` lists the rules.
         "Rule" rule: String => example("restart");
-        /// What that rule does, in the request's language.
+        /// Purpose of that rule, in the language of the request.
         "Purpose" purpose: String => example("Restarts members that ended and have their data, with growing pauses.");
-        /// Whether something is waited for.
+        /// Whether the controller is waiting for something.
         "Waiting" waiting: bool => example("false");
-        /// Why, with the evidence, in the request's language.
+        /// Reason for the activity, with evidence, in the language of the request.
         "Reason" reason: String => example("member 2 has ended");
-        /// Since when: RFC 3339, UTC.
+        /// When the activity started, RFC 3339 in UTC.
         "Since" since: String => example("2026-11-23T10:00:00Z");
     }
 }
 
 structure! {
-    /// How an instance is, in a line. Not of the published document.
+    /// A one-line health summary of an instance. This structure is a cetcd extension.
     out EtcdHealthSummary {
         /// ID of the instance.
         "InstanceId" instance_id: String => example("etcd-abcd1234");
-        /// Whether nothing is wrong that needs a person or hurts clients.
+        /// True if no problem affects clients or needs an operator.
         "Healthy" healthy: bool => example("false");
-        /// How urgent the worst is that is wrong: info, warning or critical; empty where nothing is.
+        /// Severity of the most serious problem: info, warning or critical. Empty if there is no problem.
         "Severity" severity: String => example("warning");
-        /// What the worst is, in a few words and in the request's language; empty where nothing is wrong.
+        /// Short title of the most serious problem, in the language of the request. Empty if there is no problem.
         "Trouble" trouble: String => example("a member does not serve");
-        /// Its cause, with members and figures, in the request's language; empty where nothing is wrong.
+        /// Cause of that problem, with the affected members and measurements, in the language of the request. Empty if
+        /// there is no problem.
         "Reason" reason: String => example("member 2 has ended");
-        /// The command to begin with; empty where nothing is wrong. DescribeEtcdHealth has the whole advice.
+        /// The command to run first. Empty if there is no problem. DescribeEtcdHealth returns the full advice.
         "NextCommand" next_command: String => example("cetcd logs etcd-abcd1234");
-        /// When its newest good backup was taken: RFC 3339, UTC; null where it has none.
+        /// Time of the latest good backup, RFC 3339 in UTC. Null if there is none.
         "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
-        /// Bytes of its largest database, as last read; null where that is not known.
+        /// Last measured size of the largest member database, in bytes. Null if it is unknown.
         "DatabaseSize" database_size: Option<u64> => example("20480");
     }
 }
 
 structure! {
-    /// A member with its data that answers although the cluster has no quorum. Not of the published document.
+    /// A member that still has its data and responds after the cluster has lost quorum. This structure is a cetcd
+    /// extension.
     out EtcdSurvivor {
         /// Name of the member.
         "Member" member: String => example("etcd-abcd1234-etcd-0");
-        /// The last index of the log that it knows to be committed.
+        /// The last Raft log index that the member knows to be committed.
         "LogIndex" log_index: u64 => example("1042");
-        /// The revision of its keys.
+        /// The etcd revision of the member.
         "Revision" revision: i64 => example("980");
-        /// It holds all that was acknowledged before this (RFC 3339, UTC); absent where it was never seen to serve.
+        /// The member has every write that was acknowledged before this time (RFC 3339 in UTC). Null if the member was
+        /// never seen serving.
         "CompleteUntil" complete_until: Option<String> => example("2026-11-23T10:00:00Z");
-        /// Whether a recovery continues with it.
+        /// Whether recovery would restart the cluster from this member.
         "Chosen" chosen: bool => example("true");
     }
 }
 
 structure! {
-    /// Something that happened to an instance: what was seen, what was done about it, and why. Not of the published
-    /// document.
+    /// An event of an instance: something that cetcd observed or did, with the reason. This structure is a cetcd
+    /// extension.
     out EtcdEvent {
-        /// Its name, which no other event of the instance has.
+        /// ID of the event, unique within the instance.
         "EventId" event_id: String => example("c17");
-        /// When it was seen or done: RFC 3339, UTC.
+        /// Time of the event, RFC 3339 in UTC.
         "Time" time: String => example("2026-11-23T10:00:00.25Z");
-        /// What it is, for example MemberDown or TaskDone.
+        /// Type of the event, such as MemberDown or TaskDone.
         "Type" kind: String => example("MemberDown");
-        /// How much it matters: info, warning or error.
+        /// Severity of the event: info, warning or error.
         "Level" level: String => example("warning");
-        /// What happened, in the request's language.
+        /// Description of the event, in the language of the request.
         "Message" message: String => example("etcd-abcd1234-etcd-2 does not serve.");
-        /// Why; empty where there is nothing to say.
+        /// Reason for the event. May be empty.
         "Reason" reason: String => example("has ended");
-        /// Name of the member that it is about; empty where it is about the instance as a whole.
+        /// Name of the affected member. Empty if the event concerns the whole instance.
         "Member" member: String => example("etcd-abcd1234-etcd-2");
-        /// ID of the task that it is of; empty where there is none.
+        /// ID of the related task. Empty if there is none.
         "TaskId" task_id: String => example("");
     }
 }
 
 structure! {
-    /// A time in which alerts of an instance notify no one. Not of the published document.
+    /// A period during which the Alertmanager sends no notifications for an instance's alerts. This structure is a
+    /// cetcd extension.
     out EtcdSilence {
-        /// Its ID in the Alertmanager.
+        /// ID of the silence in the Alertmanager.
         "SilenceId" silence_id: String => example("7d8eb77e-00f9-4e0e-9f20-047695569296");
-        /// The condition whose alerts it silences; null for all of the instance.
+        /// The health condition whose alerts are silenced. Null if all alerts of the instance are silenced.
         "Condition" condition: Option<String> => example("MembersHealthy");
-        /// When it begins: RFC 3339, UTC.
+        /// Start of the silence, RFC 3339 in UTC.
         "StartsAt" starts_at: String => example("2026-11-23T10:00:00Z");
-        /// When it ends: RFC 3339, UTC.
+        /// End of the silence, RFC 3339 in UTC.
         "EndsAt" ends_at: String => example("2026-11-23T12:00:00Z");
-        /// The user who asked for it.
+        /// The user who created the silence.
         "CreatedBy" created_by: String => example("100000000001");
-        /// Why.
+        /// Reason for the silence.
         "Note" note: String => example("a disk is replaced");
     }
 }

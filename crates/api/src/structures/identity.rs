@@ -3,107 +3,107 @@
 structure! {
     /// A sub-user.
     out SubAccountInfo {
-        /// Number of the user.
+        /// Numeric ID of the user.
         "Uin" uin: u64 => example("100000000011");
-        /// Its name.
+        /// Name of the user.
         "Name" name: String => example("ci");
-        /// The same as Uin.
+        /// Same value as Uin.
         "Uid" uid: u64 => example("100000000011");
-        /// What was noted about it.
+        /// A note about the user.
         "Remark" remark: String => example("");
-        /// Always 0: the console is signed in to with a key pair.
+        /// Always 0. The console does not support password sign-in and uses key pairs instead.
         "ConsoleLogin" console_login: u64 => example("0");
-        /// When it was made, in UTC.
+        /// Creation time in UTC.
         "CreateTime" create_time: String => example("2026-12-24 10:00:00");
     }
 }
 
 structure! {
-    /// A key pair, without its secret half.
+    /// A key pair, without its secret key.
     out AccessKey {
-        /// The public half, the SecretId.
+        /// SecretId of the key pair.
         "AccessKeyId" access_key_id: String => example("AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE");
         /// Active or Inactive.
         "Status" status: String => example("Active");
-        /// When it was made, in UTC.
+        /// Creation time in UTC.
         "CreateTime" create_time: String => example("2026-12-24 10:00:00");
     }
 }
 
 structure! {
-    /// When a key pair was last used.
+    /// The last use of a key pair.
     out SecretIdLastUsed {
-        /// The public half, the SecretId.
+        /// SecretId of the key pair.
         "SecretId" secret_id: String => example("AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE");
-        /// The day, in UTC; empty where it never was.
+        /// Day of the last use, in UTC. Empty if the key pair has never been used.
         "LastUsedDate" last_used_date: String => example("2026-12-24");
-        /// The first use on that day, in seconds since 1970; 0 where it never was.
+        /// Time of the first use on that day, as a Unix timestamp in seconds. 0 if the key pair has never been used.
         "LastSecretUsedDate" last_secret_used_date: u64 => example("1798106400");
     }
 }
 
 structure! {
-    /// A key pair that was just made.
+    /// A newly created key pair.
     out AccessKeyDetail {
-        /// The public half, the SecretId.
+        /// SecretId of the key pair.
         "AccessKeyId" access_key_id: String => example("AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE");
-        /// The secret half, the SecretKey. It is not shown again.
+        /// SecretKey of the key pair. It is returned only this once.
         "SecretAccessKey" secret_access_key: String => sensitive(), example("Gu5t9xGARNpq86cd98joQYCN3EXAMPLE");
-        /// Active.
+        /// Always Active.
         "Status" status: String => example("Active");
-        /// When it was made, in UTC.
+        /// Creation time in UTC.
         "CreateTime" create_time: String => example("2026-12-24 10:00:00");
     }
 }
 
 structure! {
-    /// A temporary key pair.
+    /// Temporary credentials.
     out Credentials {
-        /// What has to be sent with every request that it signs, as `X-TC-Token`.
+        /// Session token. Send it as `X-TC-Token` with every request that these credentials sign.
         "Token" token: String => sensitive(), example("3f9c");
-        /// The public half.
+        /// The temporary SecretId.
         "TmpSecretId" tmp_secret_id: String => example("AKIDz8krbsJ5yKBZQpn74WFkmLPx3EXAMPLE");
-        /// The secret half.
+        /// The temporary SecretKey.
         "TmpSecretKey" tmp_secret_key: String => sensitive(), example("Gu5t9xGARNpq86cd98joQYCN3EXAMPLE");
     }
 }
 
 structure! {
-    /// A policy in the list of all.
+    /// Summary of an access policy.
     out StrategyInfo {
         /// ID of the policy.
         "PolicyId" policy_id: u64 => example("17698703");
-        /// Its name.
+        /// Name of the policy.
         "PolicyName" policy_name: String => example("one-instance");
-        /// When it was made, in UTC; empty for a preset.
+        /// Creation time in UTC. Empty for a preset policy.
         "AddTime" add_time: String => example("2026-12-24 10:00:00");
-        /// 1: one of the account's own, 2: a preset.
+        /// 1 for a custom policy, 2 for a preset policy.
         "Type" kind: u64 => example("1");
-        /// What it is for.
+        /// Description of the policy.
         "Description" description: String => example("");
-        /// Always 2: it was written as a document.
+        /// Always 2, which means that the policy was created from a policy document.
         "CreateMode" create_mode: u64 => example("2");
-        /// How many users it is attached to.
+        /// Number of users that the policy is attached to.
         "Attachments" attachments: u64 => example("1");
-        /// When it was last changed, in UTC; empty for a preset.
+        /// Time of the last update in UTC. Empty for a preset policy.
         "UpdateTime" update_time: String => example("2026-12-24 10:00:00");
     }
 }
 
 structure! {
-    /// A policy that is attached to a user.
+    /// A policy attached to a user or group.
     out AttachPolicyInfo {
         /// ID of the policy.
         "PolicyId" policy_id: u64 => example("17698703");
-        /// Its name.
+        /// Name of the policy.
         "PolicyName" policy_name: String => example("one-instance");
-        /// When it was attached, in UTC.
+        /// When the policy was attached, in UTC.
         "AddTime" add_time: String => example("2026-12-24 10:00:00");
-        /// Always 2: it was written as a document.
+        /// Always 2, which means that the policy was created from a policy document.
         "CreateMode" create_mode: u64 => example("2");
-        /// User: one of the account's own; QCS: a preset.
+        /// User for a custom policy, QCS for a preset policy.
         "PolicyType" policy_type: String => example("User");
-        /// What it is for.
+        /// Description of the policy.
         "Remark" remark: String => example("");
     }
 }
@@ -111,13 +111,13 @@ structure! {
 structure! {
     /// A user, group or role that a policy is attached to.
     out AttachEntityOfPolicy {
-        /// Number of the user, or ID of the group or role.
+        /// Numeric ID of the user, group or role.
         "Id" id: String => example("100000000011");
-        /// Its name.
+        /// Name of the user, group or role.
         "Name" name: String => example("ci");
-        /// Number of the user; 0 for a group or role.
+        /// Numeric ID of the user. 0 for a group or role.
         "Uin" uin: u64 => example("100000000011");
-        /// 1: a user, 2: a group, 3: a role.
+        /// 1 for a user, 2 for a group, 3 for a role.
         "RelatedType" related_type: u64 => example("1");
         /// When the policy was attached, in UTC.
         "AttachmentTime" attachment_time: String => example("2026-12-24 10:00:00");
@@ -129,41 +129,41 @@ structure! {
     out RoleInfo {
         /// ID of the role.
         "RoleId" role_id: String => example("4611686018427397919");
-        /// Its name.
+        /// Name of the role.
         "RoleName" role_name: String => example("deployer");
-        /// Who may take it on, as it was written.
+        /// The trust policy, which specifies who may assume the role, exactly as it was submitted.
         "PolicyDocument" policy_document: String => example("{\"version\":\"2.0\",\"statement\":[]}");
-        /// What it is for.
+        /// Description of the role.
         "Description" description: String => example("");
-        /// When it was made, in UTC.
+        /// Creation time in UTC.
         "AddTime" add_time: String => example("2026-12-24 10:00:00");
-        /// When who may take it on was last changed, in UTC.
+        /// When the trust policy was last changed, in UTC.
         "UpdateTime" update_time: String => example("2026-12-24 10:00:00");
-        /// Always 0: the console is signed in to with a key pair.
+        /// Always 0. The console does not support password sign-in and uses key pairs instead.
         "ConsoleLogin" console_login: u64 => example("0");
-        /// Always user: the account made it.
+        /// Always `user`, which means that the account created the role.
         "RoleType" role_type: String => example("user");
-        /// How long one may have it at a time, in seconds.
+        /// Maximum duration of a role session in seconds.
         "SessionDuration" session_duration: u64 => example("7200");
-        /// What AssumeRole knows it by.
+        /// ARN of the role, to pass to AssumeRole.
         "RoleArn" role_arn: String => example("qcs::cam::uin/100000000001:roleName/deployer");
     }
 }
 
 structure! {
-    /// A policy that is attached to a role.
+    /// A policy attached to a role.
     out AttachedPolicyOfRole {
         /// ID of the policy.
         "PolicyId" policy_id: u64 => example("17698703");
-        /// Its name.
+        /// Name of the policy.
         "PolicyName" policy_name: String => example("one-instance");
-        /// When it was attached, in UTC.
+        /// When the policy was attached, in UTC.
         "AddTime" add_time: String => example("2026-12-24 10:00:00");
-        /// User: one of the account's own; QCS: a preset.
+        /// User for a custom policy, QCS for a preset policy.
         "PolicyType" policy_type: String => example("User");
-        /// Always 2: it was written as a document.
+        /// Always 2, which means that the policy was created from a policy document.
         "CreateMode" create_mode: u64 => example("2");
-        /// What it is for.
+        /// Description of the policy.
         "Description" description: String => example("");
     }
 }
@@ -173,11 +173,11 @@ structure! {
     out GroupInfo {
         /// ID of the group.
         "GroupId" group_id: u64 => example("33394");
-        /// Its name.
+        /// Name of the group.
         "GroupName" group_name: String => example("oncall");
-        /// When it was made, in UTC.
+        /// Creation time in UTC.
         "CreateTime" create_time: String => example("2026-12-24 10:00:00");
-        /// What was noted about it.
+        /// A note about the group.
         "Remark" remark: String => example("");
     }
 }
@@ -185,15 +185,15 @@ structure! {
 structure! {
     /// A user in a group.
     out GroupMemberInfo {
-        /// The same as Uin.
+        /// Same value as Uin.
         "Uid" uid: u64 => example("100000000011");
-        /// Number of the user.
+        /// Numeric ID of the user.
         "Uin" uin: u64 => example("100000000011");
-        /// Its name.
+        /// Name of the user.
         "Name" name: String => example("ci");
-        /// When it was made, in UTC.
+        /// Creation time in UTC.
         "CreateTime" create_time: String => example("2026-12-24 10:00:00");
-        /// What was noted about it.
+        /// A note about the user.
         "Remark" remark: String => example("");
     }
 }
@@ -203,9 +203,9 @@ structure! {
     in GroupIdOfUidInfo {
         /// ID of the group.
         "GroupId" group_id: u64 => example("33394");
-        /// Number of the user; this or Uin.
+        /// Numeric ID of the user. Specify either Uid or Uin.
         "Uid" uid: Option<u64> => example("100000000011");
-        /// Number of the user.
+        /// Numeric ID of the user.
         "Uin" uin: Option<u64> => example("100000000011");
     }
 }

@@ -3,47 +3,47 @@
 use crate::values::StepState;
 
 structure! {
-    /// What a member says of itself; what only it could say is null where it does not answer. Not of the published
-    /// document.
+    /// The live status of a member. If the member does not respond, the fields that it reports itself are null. This
+    /// structure is a cetcd extension.
     out EtcdMemberState {
         /// Name of the member.
         "Name" name: String => example("etcd-abcd1234-etcd-0");
-        /// Its zone.
+        /// Availability zone of the member.
         "Zone" zone: String => example("ap-guangzhou-1");
         /// Pending, Running, Learner, Unhealthy or Stopped.
         "Status" status: String => example("Running");
-        /// Where it serves clients.
+        /// Client address of the member.
         "Endpoint" endpoint: String => example("https://127.74.1.1:2379");
         /// Leader, Voter or Learner.
         "Role" role: Option<String> => example("Leader");
-        /// Its version of etcd.
+        /// The etcd version that the member is running.
         "Version" version: Option<String> => example("v3.5.16");
-        /// The raft term that it is in.
+        /// The current Raft term of the member.
         "RaftTerm" raft_term: Option<u64> => example("2");
-        /// The last entry of the log that it knows to be committed.
+        /// The last Raft log index that the member knows to be committed.
         "RaftIndex" raft_index: Option<u64> => example("1042");
-        /// How many entries it is behind the member that is furthest. Members are asked at once, not at the same
-        /// instant: under load a few are no lag.
+        /// Number of log entries by which the member trails the most advanced member. The members are not queried at
+        /// exactly the same instant, so a small value is normal under load.
         "Lag" lag: Option<u64> => example("0");
-        /// The revision of its keys.
+        /// The etcd revision of the member.
         "Revision" revision: Option<u64> => example("1001");
-        /// Size of its database in bytes.
+        /// Size of the member's database in bytes.
         "DatabaseSize" database_size: Option<u64> => example("20480");
-        /// How much of it is in use, in bytes; versions before 3.4 do not tell.
+        /// Bytes of the database that are in use. etcd versions before 3.4 do not report this.
         "DatabaseInUse" database_in_use: Option<u64> => example("16384");
     }
 }
 
 structure! {
-    /// A step of a task. Not of the published document, which has those of creations alone.
+    /// A step of any task. The published API has steps only for instance creation. This structure is a cetcd extension.
     out EtcdTaskStep {
-        /// Name of the step, for example resize_etcd.
+        /// Name of the step, such as resize_etcd.
         "Step" step: String => example("resize_etcd");
-        /// How far the step is: pending, running, success or failed.
+        /// State of the step: pending, running, success or failed.
         "LifeState" life_state: StepState => example("running");
-        /// When the step began, RFC 3339 in UTC; null before that.
+        /// When the step started, RFC 3339 in UTC. Null until it starts.
         "StartAt" start_at: Option<String> => example("2022-03-29T11:30:17Z");
-        /// When the step ended, RFC 3339 in UTC; null before that.
+        /// When the step finished, RFC 3339 in UTC. Null until it finishes.
         "EndAt" end_at: Option<String> => example("2022-03-29T11:30:17Z");
         /// Why the step failed.
         "FailedMsg" failed_msg: Option<String> => example("error");
@@ -51,55 +51,57 @@ structure! {
 }
 
 structure! {
-    /// A key of an instance. Not of the published document.
+    /// A key stored in an instance. This structure is a cetcd extension.
     out EtcdKey {
-        /// The key, where it is text; what is no UTF-8 in it is replaced.
+        /// The key as text. Bytes that are not valid UTF-8 are replaced.
         "Key" key: String => example("/a");
-        /// The key in base64, exactly.
+        /// The exact key, base64-encoded.
         "Encoded" encoded: String => example("L2E=");
-        /// How often it was written since it was made.
+        /// Number of times the key has been written since it was created.
         "Version" version: u64 => example("1");
-        /// The revision at which it was made.
+        /// The revision at which the key was created.
         "CreateRevision" create_revision: u64 => example("2");
-        /// The revision at which it was last written.
+        /// The revision at which the key was last modified.
         "ModRevision" mod_revision: u64 => example("2");
-        /// ID of its lease in hexadecimal; null where it has none.
+        /// ID of the key's lease, in hexadecimal. Null if the key has no lease.
         "Lease" lease: Option<String> => example("694d8f2c9c3a1b02");
-        /// Its value, at most 65,536 bytes of it; null in lists.
+        /// The value, truncated to 65,536 bytes. Null when keys are listed.
         "Value" value: Option<String> => example("1");
-        /// What the value is written in: utf-8, or base64 where it is no text.
+        /// Encoding of Value: utf-8, or base64 for binary data.
         "ValueEncoding" value_encoding: Option<String> => example("utf-8");
-        /// Size of the whole value in bytes.
+        /// Size of the complete value in bytes.
         "ValueSize" value_size: Option<u64> => example("1");
-        /// Whether there is more of the value than is shown.
+        /// Whether Value was truncated.
         "Truncated" truncated: Option<bool> => example("false");
     }
 }
 
 structure! {
-    /// A request that was to change something. Not of the published document.
+    /// An audit record of a request that attempted a change. This structure is a cetcd extension.
     out EtcdAuditRecord {
-        /// When it came, RFC 3339 in UTC.
+        /// When the request arrived, RFC 3339 in UTC.
         "Time" time: String => example("2022-03-29T11:30:17.5Z");
-        /// What was asked for.
+        /// The action that was called.
         "Action" action: String => example("DeleteEtcdInstance");
         /// OK, or the error code.
         "Outcome" outcome: String => example("OK");
-        /// Why it was refused.
+        /// The error message, if the request was refused.
         "Message" message: Option<String> => example("error");
-        /// Who asked.
+        /// The user who made the request.
         "User" user: String => example("root");
-        /// The key that the request was signed with.
+        /// SecretId of the key pair that signed the request.
         "SecretId" secret_id: String => example("AKIDexample");
-        /// The region that was asked.
+        /// Region of the request.
         "Region" region: String => example("ap-guangzhou");
-        /// From where it came.
+        /// Source IP address of the request.
         "SourceIp" source_ip: String => example("127.0.0.1");
-        /// What allowed it, where the user is limited by policies; of a refusal Message says what denied it.
+        /// The policy statement that allowed the request, if policies restrict the user. For a denied request, Message
+        /// gives the reason.
         "Decided" decided: Option<String> => example("statement 1 of the policy `one-instance` decides");
-        /// The request as JSON, secrets replaced, at most 4,096 characters of it; null where it could not be read.
+        /// The request parameters as JSON, with secrets redacted, truncated to 4,096 characters. Null if they could not
+        /// be parsed.
         "Parameters" parameters: Option<String> => example("{}");
-        /// How long it took.
+        /// Duration of the request in milliseconds.
         "Milliseconds" milliseconds: u64 => example("3");
         /// RequestId of the request.
         "Request" request: String => example("51abd77d-f503-41e7-ab28-010083e02a78");
@@ -107,17 +109,17 @@ structure! {
 }
 
 structure! {
-    /// A lease of a cluster. Not of the published document.
+    /// An etcd lease. This structure is a cetcd extension.
     out EtcdLease {
-        /// Its ID, in hexadecimal digits.
+        /// ID of the lease, in hexadecimal.
         "Lease" lease: String => example("694d7c1e");
-        /// For how many seconds it is granted, and each time renewed.
+        /// The TTL in seconds that the lease gets when it is granted or renewed.
         "GrantedSeconds" granted_seconds: u64 => example("60");
-        /// In how many seconds it ends unless it is renewed.
+        /// Seconds until the lease expires unless it is renewed.
         "RemainingSeconds" remaining_seconds: u64 => example("42");
-        /// How many keys end with it.
+        /// Number of keys attached to the lease.
         "KeyCount" key_count: u64 => example("1");
-        /// The first five of them, as text.
+        /// The first five attached keys, as text.
         "Keys" keys: Vec<String> => example("[\"/a\"]");
     }
 }

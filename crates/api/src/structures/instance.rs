@@ -3,7 +3,7 @@
 structure! {
     /// An etcd instance.
     out Etcd {
-        /// ID of the instance: `etcd-` and eight of a-z and 0-9.
+        /// ID of the instance: `etcd-` followed by eight lowercase letters or digits.
         "InstanceId" instance_id: String => example("etcd-ctq51lvf");
         /// Name of the instance.
         "Name" name: String => example("test");
@@ -19,7 +19,7 @@ structure! {
         ]), example("running");
         /// Members of the cluster.
         "Members" members: Option<Vec<EtcdMember>>;
-        /// Address that clients use.
+        /// Address that clients connect to.
         "Endpoint" endpoint: Option<String> => example("https://10.0.1.127:1234");
         /// Whether deletion protection is on.
         "DeletionProtection" deletion_protection: Option<bool> => example("true");
@@ -29,9 +29,9 @@ structure! {
 structure! {
     /// A member of a cluster.
     out EtcdMember {
-        /// Name of the member: the instance's ID, `-etcd-` and its ordinal.
+        /// Name of the member: the instance ID, `-etcd-` and the member number.
         "Name" name: String => example("etcd-6app8i2u-etcd-0");
-        /// Version of etcd that the member runs now.
+        /// The etcd version that the member is running.
         "Version" version: String => example("v3.4.13.tke.2");
         /// Availability zone of the member.
         "Zone" zone: String => example("ap-chongqing-1");
@@ -42,30 +42,30 @@ structure! {
 }
 
 structure! {
-    /// What a client needs to be let in.
+    /// The TLS credentials that a client needs to connect.
     out EtcdCredential {
-        /// Certificate of the instance's authority, PEM.
+        /// CA certificate of the instance, in PEM format.
         "CACert" ca_cert: Option<String> => multiline(), example("-----BEGIN CERTIFICATE-----\n");
-        /// Client certificate, PEM.
+        /// Client certificate, in PEM format.
         "Cert" cert: Option<String> => multiline(), example("-----BEGIN CERTIFICATE-----\n");
-        /// Private key of the client certificate, PEM.
+        /// Private key of the client certificate, in PEM format.
         "Key" key: Option<String> => multiline(), sensitive(), example("-----BEGIN PRIVATE KEY-----\n");
     }
 }
 
 structure! {
-    /// A certificate that was issued for a program.
+    /// A client certificate issued for an application.
     out EtcdCertificate {
-        /// Its serial number, in hexadecimal digits.
+        /// Serial number of the certificate, in hexadecimal.
         "SerialNumber" serial_number: String => example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
-        /// The user of etcd that it stands for; empty where it stands for none.
+        /// The etcd user that the certificate identifies. Empty if it identifies no user.
         "CommonName" common_name: String => example("app");
-        /// When it was issued.
+        /// When the certificate was issued.
         "IssuedAt" issued_at: String => example("2026-12-23T10:54:12Z");
-        /// When it ends.
+        /// When the certificate expires.
         "ExpiresAt" expires_at: String => example("2027-12-23T10:54:12Z");
-        /// `valid`; `revoking`, until members refuse it, and then `revoked`; `expired`; or `withdrawn`, where members do not trust
-        /// the CA that issued it any more.
+        /// State of the certificate: `valid`, `revoking` (some members still accept it), `revoked`, `expired` or
+        /// `withdrawn` (the members no longer trust its CA).
         "State" state: String => example("valid");
     }
 }

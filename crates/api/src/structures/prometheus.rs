@@ -1,39 +1,39 @@
 //! What is shown of Prometheus instances. None is of the published document.
 
 structure! {
-    /// A Prometheus instance. Not of the published document.
+    /// A Prometheus instance. This structure is a cetcd extension.
     out EtcdPrometheus {
-        /// Its ID.
+        /// ID of the Prometheus instance.
         "PrometheusId" prometheus_id: String => example("prom-abcd1234");
-        /// How it is: creating, running, abnormal or deleting.
+        /// Status of the Prometheus instance: creating, running, abnormal or deleting.
         "Status" status: String => values(&["creating", "running", "abnormal", "deleting"]), example("running");
-        /// Why it does not serve; empty where it does.
+        /// Why Prometheus is not serving. Empty if it is serving.
         "Reason" reason: String => example("");
-        /// Where it answers; null until there is an address.
+        /// URL of Prometheus. Null until an address is assigned.
         "Url" url: Option<String> => example("http://127.74.1.4:9090");
-        /// Where its Grafana answers; null where none is run.
+        /// URL of Grafana. Null if this Prometheus instance has no Grafana.
         "GrafanaUrl" grafana_url: Option<String> => example("http://127.74.1.4:3000");
-        /// ID of its subnet; null where it runs elsewhere.
+        /// ID of the subnet that Prometheus runs in. Null for an external Prometheus.
         "SubnetId" subnet_id: Option<String> => example("subnet-abcd1234");
-        /// How long it keeps data, in days; null where it runs elsewhere.
+        /// Data retention in days. Null for an external Prometheus.
         "DataRetention" data_retention: Option<u64> => example("10");
-        /// Whether it runs elsewhere, as the service's settings name it.
+        /// Whether this is an external Prometheus from the server settings.
         "External" external: bool => example("false");
-        /// The caller's instances that it is to watch.
+        /// The caller's etcd instances that this Prometheus is configured to monitor.
         "Watched" watched: Option<Vec<EtcdPrometheusWatched>>;
     }
 }
 
 structure! {
-    /// An instance that a Prometheus instance is to watch. Not of the published document.
+    /// An etcd instance that a Prometheus instance is configured to monitor. This structure is a cetcd extension.
     out EtcdPrometheusWatched {
         /// ID of the instance.
         "InstanceId" instance_id: String => example("etcd-abcd1234");
-        /// How many members it has in its configuration.
+        /// Number of members in the scrape configuration.
         "Members" members: u64 => example("3");
-        /// How many of them it reads.
+        /// Number of members that are being scraped successfully.
         "Read" read: u64 => example("3");
-        /// Why it does not read all; empty where it does.
+        /// Why some members are not being scraped. Empty if all are.
         "Reason" reason: String => example("");
     }
 }

@@ -1,11 +1,12 @@
 //! Filters, regions, versions and subnets.
 
 structure! {
-    /// A condition on a list. Several filters must all hold; of the values of one filter, any.
+    /// A filter for a list. An item must match every filter, and it matches a filter if it has any of the filter's
+    /// values.
     in Filter {
-        /// Name of the attribute.
+        /// Name of the attribute to filter by.
         "Name" name: String => length(1, 64), example("instance-id");
-        /// Values of the attribute, 1 to 100.
+        /// 1 to 100 values to match.
         "Values" values: Vec<String> => items(1, 100), example("[\"abc\"]");
     }
 }
@@ -15,35 +16,35 @@ structure! {
     out RegionInstance {
         /// Code of the region.
         "RegionName" region_name: Option<String> => example("ap-guangzhou");
-        /// Number of the region.
+        /// Numeric ID of the region.
         "RegionId" region_id: Option<i64> => example("1");
         /// Status of the region.
         "Status" status: Option<String> => example("ALL");
-        /// Switches of the region's features, as a JSON text.
+        /// Feature gates of the region, as a JSON string.
         "FeatureGates" feature_gates: Option<String> => example("ALL");
         /// Short code of the region.
         "Alias" alias: Option<String> => example("gz");
-        /// Remark on the region.
+        /// A note about the region.
         "Remark" remark: Option<String> => example("广州地域");
     }
 }
 
 structure! {
-    /// A version that instances can have.
+    /// An etcd version available for instances.
     out VersionInstance {
         /// Family of the version.
         "Name" name: Option<String> => example("etcd");
         /// The version.
         "Version" version: Option<String> => example("v3.4.13.tke.2");
-        /// Remark on the version.
+        /// A note about the version.
         "Remark" remark: Option<String> => example("");
     }
 }
 
 structure! {
-    /// A subnet that instances and their members can be in. Not of the published document.
+    /// A subnet available for instances and their members. This structure is a cetcd extension.
     out EtcdSubnet {
-        /// ID of the VPC that the subnet is part of.
+        /// ID of the VPC that the subnet belongs to.
         "VpcId" vpc_id: String => example("vpc-abcd1234");
         /// ID of the subnet.
         "SubnetId" subnet_id: String => example("subnet-abcd1234");

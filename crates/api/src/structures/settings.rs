@@ -5,19 +5,19 @@ use crate::format::Format;
 use crate::values::AutoCompactionMode;
 
 structure! {
-    /// Settings of an instance that have defaults.
+    /// Optional settings of an instance.
     in EtcdAdvancedSettings {
         /// Security settings.
         "SecuritySettings" security_settings: Option<EtcdSecuritySettings>;
-        /// How etcd compacts its history by itself.
+        /// Settings for automatic history compaction.
         "AutoCompactionSettings" auto_compaction_settings: Option<EtcdAutoCompactionSettings>;
-        /// How the instance is monitored.
+        /// Monitoring settings.
         "MonitorSettings" monitor_settings: Option<EtcdMonitorSettings>;
-        /// How backups are taken and kept.
+        /// Backup schedule and retention.
         "BackupSettings" backup_settings: Option<EtcdBackupSettings>;
-        /// Further domain names of the server certificate, separated by commas; `*.` may lead a name.
+        /// Additional domain names for the server certificate, comma-separated. A name may start with `*.`.
         "CustomDomains" custom_domains: Option<String> => format(Format::Domains), example("*.abc.com");
-        /// Further IP addresses of the server certificate, separated by commas.
+        /// Additional IP addresses in the server certificate, comma-separated.
         "CustomIPs" custom_ips: Option<String> => format(Format::IpAddresses), example("127.0.0.1");
     }
 }
@@ -25,41 +25,44 @@ structure! {
 structure! {
     /// Security settings of an instance.
     both EtcdSecuritySettings {
-        /// Whether clients speak TLS.
+        /// Whether clients connect over TLS.
         "Https" https: Option<bool> => example("true");
-        /// Whether clients must have a certificate.
+        /// Whether clients must present a certificate.
         "ClientCertAuth" client_cert_auth: Option<bool> => example("true");
     }
 }
 
 structure! {
-    /// How etcd compacts its history by itself.
+    /// Settings for automatic history compaction.
     both EtcdAutoCompactionSettings {
-        /// What compaction goes by: periodic (a length of time; `period` is accepted) or revision (a number).
+        /// Compaction mode: `periodic` keeps history for a length of time, and `revision` keeps a number of revisions.
+        /// `period` is an alias of `periodic`.
         "AutoCompactionMode" auto_compaction_mode: AutoCompactionMode => nullable(true), example("periodic");
-        /// What is kept: a length of time such as 5m or 2h (a bare number means hours), or a number of revisions.
+        /// How much history to keep. In periodic mode, a duration such as 5m or 2h (a plain number means hours). In
+        /// revision mode, a number of revisions.
         "AutoCompactionRetention" auto_compaction_retention: String => nullable(true), length(1, 32),
             format(Format::Retention), example("5m");
     }
 }
 
 structure! {
-    /// How an instance is monitored.
+    /// Monitoring settings of an instance.
     in EtcdMonitorSettings {
-        /// What a Prometheus instance to be made needs.
+        /// Parameters for creating a new Prometheus instance.
         "PrometheusCreationParam" prometheus_creation_param: Option<PrometheusCreationParam>;
-        /// ID of a Prometheus instance that exists; empty, in a change, for none.
+        /// ID of an existing Prometheus instance. When changing an instance, pass an empty string to detach its
+        /// Prometheus.
         "ExistedPrometheusInstanceId" existed_prometheus_instance_id: Option<String> => length(0, 64),
             example("prom-kkfzhlcn");
     }
 }
 
 structure! {
-    /// What a Prometheus instance to be made needs.
+    /// Parameters for creating a new Prometheus instance.
     in PrometheusCreationParam {
         /// ID of the subnet.
         "SubnetId" subnet_id: String => length(1, 64), example("subnet-xxxx");
-        /// How long data is kept, in days, 1 to 3650.
+        /// Data retention in days, 1 to 3650.
         "DataRetention" data_retention: i64 => range(1, 3650), example("10");
         /// Name of the Grafana user, 1 to 64 characters.
         "GrafanaUserName" grafana_user_name: String => length(1, 64), example("admin");

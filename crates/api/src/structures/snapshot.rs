@@ -1,17 +1,17 @@
 //! Snapshots and the policies that take them.
 
 structure! {
-    /// How backups are taken and kept.
+    /// Backup schedule and retention.
     both EtcdBackupSettings {
-        /// Time from one backup to the next in seconds, 60 to 31536000 (a year).
+        /// Interval between backups in seconds, 60 to 31536000 (one year).
         "BackupInterval" backup_interval: i64 => nullable(true), range(60, 31_536_000), example("3600");
-        /// How many backups are kept, 1 to 1000.
+        /// Number of backups to keep, 1 to 1000.
         "MaxBackupCount" max_backup_count: i64 => nullable(true), range(1, 1000), example("12");
-        /// Name of the etcd user that takes the backup, where authentication is on.
+        /// Name of the etcd user that takes the backups if authentication is on.
         "User" user: Option<String> => length(0, 64), example("user");
         /// Password of that user.
         "Password" password: Option<String> => length(0, 128), sensitive(), example("password");
-        /// Name of the bucket that backups go to.
+        /// Name of the bucket to store the backups in.
         "CosBucketName" cos_bucket_name: Option<String> => length(0, 128),
             example("tencentcloud-tke-etcd-backups-ap-guangzhou-1234567");
     }
@@ -28,11 +28,11 @@ structure! {
 }
 
 structure! {
-    /// A policy that takes snapshots.
+    /// A backup policy, which takes snapshots on a schedule.
     out EtcdSnapshotPolicy {
         /// Name of the policy.
         "Name" name: String => example("default-backup-policy");
-        /// How its backups are taken and kept.
+        /// Backup schedule and retention.
         "BackupSettings" backup_settings: EtcdBackupSettings;
     }
 }

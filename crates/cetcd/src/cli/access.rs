@@ -20,22 +20,22 @@ const PAGE: u64 = 200;
 /// Who may do what.
 #[derive(Debug, Subcommand)]
 pub enum Access {
-    /// Sub-users: make, list, delete
+    /// Create, list and delete sub-users
     #[command(subcommand)]
     User(user::Users),
-    /// Groups of sub-users: make, list, delete; put users into them, attach policies
+    /// Manage groups of sub-users and their policies
     #[command(subcommand)]
     Group(group::Groups),
-    /// Key pairs of sub-users: make, list, disable, delete
+    /// Manage the key pairs of sub-users
     #[command(subcommand)]
     Key(user::Keys),
-    /// Policies: write, list, show, delete; attach them to users
+    /// Manage access policies and attach them to users
     #[command(subcommand)]
     Policy(policy::Policies),
-    /// Roles: what others may do for a while
+    /// Manage roles, which grant temporary access
     #[command(subcommand)]
     Role(role::Roles),
-    /// Ask whether a user may do something, and which statement decides
+    /// Check whether a user may call an action, and show the deciding policy statement
     Test(Test),
 }
 
@@ -48,7 +48,7 @@ pub struct Test {
     action: String,
     /// Name or ID of the instance
     resource: Option<String>,
-    /// Address that the request would come from; else this machine's
+    /// Source address to test with [default: this machine's address]
     #[arg(long, value_name = "IP")]
     from: Option<String>,
 }

@@ -18,32 +18,32 @@ use super::{
 /// Accounts.
 #[derive(Debug, Subcommand)]
 pub enum Accounts {
-    /// Make an account with a key pair of its root user. It sees nothing of the others
+    /// Create an account, isolated from all others, and a key pair for its root user
     Create {
-        /// What people call it
+        /// Display name of the account
         name: String,
     },
-    /// List the accounts
+    /// List accounts
     List,
-    /// Let none of an account's keys be used any longer; its instances go on
+    /// Disable all key pairs of an account. Its instances keep running
     Disable {
-        /// Its number
+        /// Numeric ID of the account
         account: String,
     },
-    /// Say from which addresses an account's keys may be used; without options, from all
+    /// Restrict the source addresses that may use an account's key pairs. Without options, allow all addresses
     Sources {
-        /// Its number
+        /// Numeric ID of the account
         account: String,
-        /// A network that they may be used from, and no others; repeat it for more
+        /// Allow requests only from this network (repeatable)
         #[arg(long = "allow", value_name = "NETWORK")]
         allowed: Vec<IpNet>,
-        /// A network that they may never be used from; repeat it for more
+        /// Deny requests from this network (repeatable)
         #[arg(long = "deny", value_name = "NETWORK")]
         denied: Vec<IpNet>,
     },
-    /// Let an account's keys be used again
+    /// Enable a disabled account
     Enable {
-        /// Its number
+        /// Numeric ID of the account
         account: String,
     },
 }

@@ -16,23 +16,24 @@ use super::{
 /// The API itself.
 #[derive(Debug, Subcommand)]
 pub enum Api {
-    /// List the actions
+    /// List API actions
     Actions {
-        /// Of which service: cetcd for instances, cam for users and policies, sts for who is asking
+        /// The API to list: cetcd (instances), cam (users and policies) or sts (caller identity and temporary
+        /// credentials)
         #[arg(long, value_parser = product, default_value = "cetcd")]
         service: Product,
     },
     /// Print the JSON schema of all actions and structures
     Schema {
-        /// Of which service: cetcd, cam or sts
+        /// The API to print: cetcd, cam or sts
         #[arg(long, value_parser = product, default_value = "cetcd")]
         service: Product,
     },
-    /// Call an action
+    /// Call an API action
     Call {
         /// Name of the action
         action: String,
-        /// Its parameters; `-` reads them from standard input
+        /// Parameters as JSON, or `-` to read them from standard input
         #[arg(long, value_name = "JSON", default_value = "{}")]
         json: String,
     },

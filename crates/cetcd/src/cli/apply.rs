@@ -25,10 +25,11 @@ use super::{
 /// Names the file.
 #[derive(Debug, clap::Args)]
 pub struct Apply {
-    /// YAML or JSON, a document for each instance, with the fields of CreateEtcdInstance and ModifyEtcdSettings; - for stdin
+    /// YAML or JSON file, or `-` for standard input. Each document describes one instance, using the fields of
+    /// CreateEtcdInstance and ModifyEtcdSettings
     #[arg(long, short)]
     file: PathBuf,
-    /// Stop waiting for a change after so many seconds; it continues
+    /// Seconds to wait for each change. The change continues after a timeout
     #[arg(long, default_value_t = 600)]
     timeout: u64,
 }

@@ -17,19 +17,19 @@ use crate::serve::AUDIT_FILE;
 /// The audit log.
 #[derive(Debug, Subcommand)]
 pub enum Audit {
-    /// List the changes that were asked for, the newest first
+    /// List requests that attempted a change, newest first
     List {
-        /// Only those of this instance
+        /// Show only requests about this instance
         #[arg(long, value_name = "ID")]
         instance: Option<String>,
-        /// Only those by this user, by its number
+        /// Show only requests made by the user with this numeric ID
         #[arg(long, value_name = "NUMBER")]
         user: Option<String>,
-        /// How many at most
+        /// Maximum number of records to show
         #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=100))]
         limit: u64,
     },
-    /// Check on the host that no record was changed or taken out, and print the last link of the chain
+    /// Verify that no record was changed or removed, and print the last hash of the chain (run on the server)
     Verify,
 }
 

@@ -22,7 +22,7 @@ const VARIABLE: &str = "CETCD_ROOT_PASSWORD";
 /// etcd's own authentication.
 #[derive(Debug, Subcommand)]
 pub enum Auth {
-    /// Turn it on: only root and the users that it makes are let in from then on
+    /// Turn on etcd authentication, so that only root and the users you create have access
     Enable {
         /// Name or ID of the instance
         id: String,
@@ -31,14 +31,14 @@ pub enum Auth {
         #[command(flatten)]
         wait: Wait,
     },
-    /// Turn it off; users and roles stay
+    /// Turn off etcd authentication but keep users and roles
     Disable {
         /// Name or ID of the instance
         id: String,
         #[command(flatten)]
         wait: Wait,
     },
-    /// Give the user root a password: at once, or for when authentication is turned on
+    /// Set the password of root. If authentication is off, it takes effect when authentication is turned on
     Password {
         /// Name or ID of the instance
         id: String,
@@ -47,10 +47,10 @@ pub enum Auth {
         #[command(flatten)]
         wait: Wait,
     },
-    /// Users of the cluster: list, make, change, delete
+    /// Manage etcd users
     #[command(subcommand)]
     User(users::Users),
-    /// Roles of the cluster, and what they allow: list, make, change, delete
+    /// Manage etcd roles and their permissions
     #[command(subcommand)]
     Role(users::Roles),
 }
@@ -58,7 +58,7 @@ pub enum Auth {
 /// Where the password comes from: CETCD_ROOT_PASSWORD, standard input, or the terminal.
 #[derive(Debug, clap::Args)]
 pub struct Source {
-    /// Read root's password from standard input; else it is CETCD_ROOT_PASSWORD, or asked for on the terminal
+    /// Read the root password from standard input instead of CETCD_ROOT_PASSWORD or a prompt
     #[arg(long)]
     password_stdin: bool,
 }

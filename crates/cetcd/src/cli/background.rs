@@ -70,9 +70,9 @@ pub fn agent(global: &Global, listen: SocketAddr, certificates: PathBuf, config:
 /// What the containers of an instance on Kubernetes run.
 #[derive(Debug, clap::Subcommand)]
 pub enum Pod {
-    /// Copy this binary to where the next container finds it
+    /// Copy this binary to a path that the next container can use
     Install { to: PathBuf },
-    /// Be the agent of this pod
+    /// Run the agent of this pod
     Run {
         dir: PathBuf,
         #[arg(long)]

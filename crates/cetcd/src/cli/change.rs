@@ -29,8 +29,8 @@ pub struct Resize {
 pub struct Upgrade {
     /// Name or ID of the instance
     id: String,
-    /// The version, for example v3.5.30: of the same minor version or the next. Absent: the newest of those that is
-    /// installed
+    /// Version to upgrade to, such as v3.5.30. Must be in the same or the next minor version [default: the newest such
+    /// version that is installed]
     version: Option<String>,
     #[command(flatten)]
     wait: Wait,
@@ -39,10 +39,10 @@ pub struct Upgrade {
 /// Whether and how long the end is waited for.
 #[derive(Debug, clap::Args)]
 pub struct Wait {
-    /// Answer as soon as the request is accepted
+    /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
-    /// Stop waiting after so many seconds; the change goes on
+    /// Seconds to wait. The change continues after a timeout
     #[arg(long, default_value_t = 600)]
     timeout: u64,
 }
@@ -204,7 +204,7 @@ fn outcome(client: &Client, id: &str, ended: &[Value], took: Duration) -> Result
 pub struct Renew {
     /// Name or ID of the instance
     id: String,
-    /// How many months
+    /// Number of months to add
     #[arg(long, default_value_t = 1)]
     months: u32,
 }

@@ -24,19 +24,19 @@ use crate::{
 /// Contexts.
 #[derive(Debug, clap::Subcommand)]
 pub enum Contexts {
-    /// Keep the service and the key pair that flags, environment or data directory name now, after trying them
+    /// Test the current API address and key pair (from flags, environment or data directory) and save them as a context
     Add {
         /// Name of the context
         name: String,
     },
-    /// Ask this service from now on, unless a command names another
+    /// Select the context that commands use by default
     Use {
-        /// Name of the context; without one, no context is used any more
+        /// Name of the context. Omit it to stop using a context
         name: Option<String>,
     },
-    /// List the contexts
+    /// List contexts
     List,
-    /// Remove a context with its key pair
+    /// Delete a context and its saved key pair
     Delete {
         /// Name of the context
         name: String,

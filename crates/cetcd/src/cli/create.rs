@@ -22,35 +22,35 @@ pub struct Create {
     /// Number of members: 1, 3, 5, 7 or 9
     #[arg(long, default_value_t = DEFAULT_SIZE)]
     size: u64,
-    /// etcd version, for example v3.5.16; the newest that is installed where absent
+    /// etcd version, such as v3.5.16 [default: the newest installed version]
     #[arg(long)]
     version: Option<String>,
-    /// VPC; the first that there is where absent
+    /// ID of the VPC [default: the first VPC]
     #[arg(long)]
     vpc: Option<String>,
-    /// Subnets of the members; may be given several times. All of the VPC where absent, so that members are spread
-    /// over its zones
+    /// Subnet for the members (repeatable) [default: all subnets of the VPC, which spreads the members across its
+    /// zones]
     #[arg(long = "subnet")]
     subnets: Vec<String>,
-    /// Subnet of the endpoint; the first of the members' where absent
+    /// Subnet for the client endpoint [default: the first member subnet]
     #[arg(long)]
     service_subnet: Option<String>,
-    /// Free text
+    /// Description of the instance
     #[arg(long)]
     description: Option<String>,
-    /// Storage of each member in GB
+    /// Disk size per member in GB
     #[arg(long)]
     disk_size: Option<u64>,
-    /// Refuse deletion until protection is turned off
+    /// Turn on deletion protection
     #[arg(long)]
     protect: bool,
-    /// More parameters of CreateEtcdInstance as JSON, for example '{"AdvancedSettings":{…}}'
+    /// Additional CreateEtcdInstance parameters as JSON, such as '{"AdvancedSettings":{…}}'
     #[arg(long, value_name = "JSON")]
     json: Option<String>,
-    /// Answer as soon as the request is accepted
+    /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
-    /// Stop waiting after so many seconds
+    /// Seconds to wait before timing out
     #[arg(long, default_value_t = 300)]
     timeout: u64,
 }

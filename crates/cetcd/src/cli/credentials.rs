@@ -21,26 +21,27 @@ pub struct Credentials {
     /// Name or ID of the instance
     #[arg(required = true)]
     id: Option<String>,
-    /// Write ca.crt, client.crt and client.key into this directory (0600)
+    /// Write ca.crt, client.crt and client.key to this directory, with mode 0600
     #[arg(long, value_name = "DIR")]
     write: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    /// Replace the CA and all that it issued, one member after another; the former credentials are good for a while
+    /// Replace the CA and all its certificates, one member at a time. The old credentials stay valid during an overlap
+    /// period
     Rotate(Rotate),
-    /// Issue a certificate for one program; its key is given out this once
+    /// Issue a client certificate for an application. The private key is available only this once
     Issue(Issue),
-    /// Revoke a certificate that was issued for a program; clients lose their connections, and connect again
+    /// Revoke a client certificate. All clients are disconnected and must reconnect
     Revoke {
         /// Name or ID of the instance
         id: String,
-        /// Its serial number, as `list` shows it
+        /// Serial number of the certificate, as shown by `cetcd credentials list`
         #[arg(value_name = "SERIAL")]
         serial: String,
     },
-    /// List the certificates that were issued for programs
+    /// List the client certificates issued for applications
     List {
         /// Name or ID of the instance
         id: String,
@@ -52,13 +53,13 @@ enum Command {
 struct Issue {
     /// Name or ID of the instance
     id: String,
-    /// The user of etcd that it is to stand for; none for clients of the JSON gateway, such as Patroni
+    /// The etcd user that the certificate identifies. Omit it for clients of the JSON gateway, such as Patroni
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// For how many days it is to be good
+    /// Validity in days
     #[arg(long, default_value_t = 365)]
     days: u64,
-    /// Write ca.crt, client.crt and client.key into this directory (0600)
+    /// Write ca.crt, client.crt and client.key to this directory, with mode 0600
     #[arg(long, value_name = "DIR")]
     write: Option<PathBuf>,
 }
@@ -68,10 +69,10 @@ struct Issue {
 struct Rotate {
     /// Name or ID of the instance
     id: String,
-    /// How long the former credentials are good beside the new ones [default: the service's, a day]
+    /// How long the old credentials stay valid [default: the server's setting, normally one day]
     #[arg(long, value_name = "SECONDS", conflicts_with = "end_overlap")]
     overlap: Option<u64>,
-    /// In place of another rotation, end that of the last one now
+    /// End the overlap period of the last rotation now, instead of starting a new rotation
     #[arg(long)]
     end_overlap: bool,
     #[command(flatten)]

@@ -17,7 +17,7 @@ use crate::serve::versions;
 pub struct Ctl {
     /// Name or ID of the instance
     id: String,
-    /// Arguments of etcdctl
+    /// Arguments to pass to etcdctl
     #[arg(last = true, required = true)]
     arguments: Vec<OsString>,
 }

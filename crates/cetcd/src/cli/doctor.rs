@@ -32,7 +32,7 @@ const STORAGE: Duration = Duration::from_secs(15);
 /// Names the settings.
 #[derive(Debug, clap::Args)]
 pub struct Doctor {
-    /// File with the settings of the service
+    /// The server's configuration file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

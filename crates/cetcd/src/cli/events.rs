@@ -15,13 +15,13 @@ use super::{
 pub struct Events {
     /// Name or ID of the instance
     instance: String,
-    /// Only what matters at least so much
+    /// Minimum severity to show
     #[arg(long, value_enum, default_value_t = Level::Info)]
     level: Level,
-    /// How many
+    /// Maximum number of events to show
     #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u8).range(1..=100))]
     limit: u8,
-    /// Print the oldest first, and continue to print new ones
+    /// Print the events oldest first, then keep printing new ones
     #[arg(long, short)]
     follow: bool,
 }

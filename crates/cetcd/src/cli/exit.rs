@@ -20,13 +20,13 @@ pub enum Exit {
 impl Exit {
     /// Every code with its meaning, for the help.
     pub const ALL: [(Self, &str); 7] = [
-        (Self::Done, "it was done; with --dry-run, it would succeed"),
-        (Self::Failed, "the task failed, waiting timed out, or another error"),
-        (Self::Usage, "the command line is wrong"),
-        (Self::Refused, "the service refused the request"),
-        (Self::NotFound, "what was named does not exist"),
-        (Self::Unreachable, "the service does not answer"),
-        (Self::Differs, "`diff` found differences, or a check of `doctor` failed"),
+        (Self::Done, "Success. With --dry-run, the change would succeed"),
+        (Self::Failed, "The task failed, the wait timed out, or another error occurred"),
+        (Self::Usage, "The command line is invalid"),
+        (Self::Refused, "The server refused the request"),
+        (Self::NotFound, "The named resource does not exist"),
+        (Self::Unreachable, "The server is unreachable"),
+        (Self::Differs, "`diff` found differences, or a `doctor` check failed"),
     ];
 
     /// The code of an error.

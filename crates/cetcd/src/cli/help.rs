@@ -20,7 +20,7 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 8] = [
     ("Get started", &["serve", "create", "credentials", "ctl"]),
-    ("See how it is", &["status", "list", "get", "members", "top", "alarm", "events", "logs", "tasks", "wait"]),
+    ("Inspect", &["status", "list", "get", "members", "top", "alarm", "events", "logs", "tasks", "wait"]),
     ("Change", &["apply", "diff", "resize", "upgrade", "modify", "settings", "cancel", "protect", "delete"]),
     (
         "Maintain and repair",
@@ -28,7 +28,7 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
     ),
     ("Back up and monitor", &["snapshot", "policy", "store", "prometheus", "silence"]),
     ("Control access", &["auth", "internet", "access", "account", "key", "audit"]),
-    ("Offers and costs", &["versions", "subnets", "quota", "usage", "renew"]),
+    ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
     ("Tools", &["context", "api", "completions"]),
 ];
 

@@ -19,7 +19,7 @@ use super::{
 /// Lists instances.
 #[derive(Debug, clap::Args)]
 pub struct List {
-    /// Only those of this VPC
+    /// Show only instances in this VPC
     #[arg(long)]
     vpc: Option<String>,
     /// Print the list again whenever it changes
@@ -39,13 +39,13 @@ pub struct Get {
 pub struct Delete {
     /// Name or ID of the instance
     id: String,
-    /// Turn its deletion protection off first
+    /// Turn off deletion protection first
     #[arg(long)]
     unprotect: bool,
-    /// Answer as soon as the request is accepted
+    /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
-    /// Stop waiting after so many seconds
+    /// Seconds to wait before timing out
     #[arg(long, default_value_t = 120)]
     timeout: u64,
 }

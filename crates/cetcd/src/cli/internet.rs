@@ -13,17 +13,17 @@ use super::{
 /// A public address of an instance.
 #[derive(Debug, Subcommand)]
 pub enum Internet {
-    /// Open it to those networks and no others; again with others, to those in their place
+    /// Open the public endpoint to the given networks only. Run it again to replace the list
     Enable {
         /// Name or ID of the instance
         id: String,
-        /// A network that connections may come from, such as 203.0.113.0/24 or 2001:db8::/32; may be given again
+        /// Network allowed to connect, such as 203.0.113.0/24 or 2001:db8::/32 (repeatable)
         #[arg(long, value_name = "CIDR", required = true)]
         allow: Vec<String>,
         #[command(flatten)]
         wait: Wait,
     },
-    /// Close it, with all connections that came by it
+    /// Close the public endpoint and drop its connections
     Disable {
         /// Name or ID of the instance
         id: String,

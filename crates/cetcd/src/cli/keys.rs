@@ -18,30 +18,31 @@ use crate::state;
 /// Key pairs.
 #[derive(Debug, Subcommand)]
 pub enum Keys {
-    /// Make a key pair: for the root user, another user, or a new one
+    /// Create a key pair for the root user (the default), another user or a new user
     Create {
-        /// The user, by number
+        /// Numeric ID of the user
         #[arg(long, conflicts_with = "new_user")]
         user: Option<String>,
-        /// Make a new user of the root account first, who may do everything (`cetcd access` makes users who may do less)
+        /// Create the key pair for a new user with full access to the root account. For a restricted user, use
+        /// `cetcd access`
         #[arg(long)]
         new_user: bool,
     },
-    /// List key pairs; secrets are never shown
+    /// List key pairs, without their secret keys
     List,
-    /// Let a key pair be used no longer
+    /// Disable a key pair
     Disable {
-        /// Its secret ID
+        /// Secret ID of the key pair
         secret_id: String,
     },
-    /// Let a key pair be used again
+    /// Enable a disabled key pair
     Enable {
-        /// Its secret ID
+        /// Secret ID of the key pair
         secret_id: String,
     },
-    /// Delete a key pair for good
+    /// Delete a key pair permanently
     Delete {
-        /// Its secret ID
+        /// Secret ID of the key pair
         secret_id: String,
     },
 }

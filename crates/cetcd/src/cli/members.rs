@@ -27,19 +27,19 @@ const USAGE: [(&str, &str, f64); 5] = [
 /// Closer looks.
 #[derive(Debug, clap::Subcommand)]
 pub enum Inspect {
-    /// List the members of an instance: which leads, and how far behind the others are
+    /// List the members of an instance, with the leader and replication lag
     Members {
         /// Name or ID of the instance
         id: String,
     },
-    /// Print the log of one member, or of all
+    /// Print the logs of one member or all members
     Logs(Logs),
-    /// Show what members use, the busiest first
+    /// Show the resource usage of members, busiest first
     Top {
-        /// Name or ID of the instance; all unless given
+        /// Name or ID of the instance [default: all instances]
         id: Option<String>,
     },
-    /// Show etcd's alarms; the service disarms one as soon as its cause is gone
+    /// Show etcd alarms. cetcd disarms an alarm once its cause is resolved
     Alarm {
         /// Name or ID of the instance
         id: String,
@@ -53,10 +53,10 @@ pub struct Logs {
     id: String,
     /// Number or name of the member
     member: Option<String>,
-    /// Continue to print new lines
+    /// Keep printing new lines
     #[arg(long, short)]
     follow: bool,
-    /// How many of the last lines
+    /// Number of recent lines to show
     #[arg(long, short = 'n', default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
     tail: u16,
 }

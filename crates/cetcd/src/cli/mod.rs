@@ -70,33 +70,33 @@ pub struct Arguments {
 
 /// What every command that asks the service needs.
 #[derive(Debug, Clone, clap::Args)]
-#[command(next_help_heading = "Options of every command")]
+#[command(next_help_heading = "Global options")]
 pub struct Global {
-    /// Data directory of the service; the API's address and the first key pair are found there
+    /// The server's data directory, which provides the API address and the initial key pair
     #[arg(long, global = true, env = "CETCD_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// URL of the API; else what the data directory says
+    /// URL of the API [default: read from the data directory]
     #[arg(long, global = true, env = "CETCD_ENDPOINT", value_name = "URL")]
     pub endpoint: Option<String>,
-    /// Region; else what the credentials say
+    /// Region [default: the region stored with the credentials]
     #[arg(long, global = true, env = "TENCENTCLOUD_REGION")]
     pub region: Option<String>,
-    /// PEM file with the CA of the API, where it is served over https
+    /// PEM file with the CA certificate for verifying an HTTPS API
     #[arg(long, global = true, env = "CETCD_CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
-    /// The service to ask, by its name in `cetcd context list`
+    /// Context to use, as shown by `cetcd context list`
     #[arg(long, global = true, env = "CETCD_CONTEXT", value_name = "NAME")]
     pub context: Option<String>,
-    /// Language of reasons, advice and errors of the service
+    /// Language of messages from the server
     #[arg(long, global = true, env = "CETCD_LANGUAGE", value_parser = ["en-US", "zh-CN"])]
     pub language: Option<String>,
-    /// Do not ask before something is destroyed
+    /// Skip the confirmation for destructive commands
     #[arg(long, short, global = true)]
     pub yes: bool,
-    /// Only check a change: say whether it would succeed, and change nothing
+    /// Check whether a change would succeed without making it
     #[arg(long, global = true)]
     pub dry_run: bool,
-    /// How data is printed
+    /// Output format
     #[arg(long, short, global = true, value_enum, default_value_t = Format::Table)]
     pub output: Format,
 }
@@ -143,127 +143,127 @@ impl Global {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run the service
+    /// Run the cetcd server
     Serve {
-        /// Address to listen at: plain http on loopback only, https elsewhere [default: 127.0.0.1:8379]
+        /// Address to listen on. Addresses other than loopback require HTTPS [default: 127.0.0.1:8379]
         #[arg(long)]
         listen: Option<SocketAddr>,
-        /// File with settings
+        /// The server's configuration file
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
-        /// What decides that a cluster continues without a quorum [default: manual]
+        /// How recovery starts after a cluster loses quorum [default: manual]
         #[arg(long, value_enum, value_name = "POLICY")]
         recovery_policy: Option<RecoveryPolicy>,
         #[command(flatten)]
         store: crate::settings::Store,
     },
-    /// Make an instance and wait until it runs
+    /// Create an instance (an etcd cluster) and wait until it is running
     Create(create::Create),
     /// List instances
     List(instances::List),
-    /// Say how all instances are, the worst first, or all that matters of one
+    /// Show the health of all instances, worst first, or of one instance in detail
     Status(status::Status),
-    /// Wait until an instance is as it should be
+    /// Wait until an instance reaches a given state
     Wait(status::Wait),
-    /// Show an instance
+    /// Show the details of an instance
     Get(instances::Get),
-    /// Show an instance's credentials, write them to files, or replace them
+    /// Show, save, issue or rotate the TLS credentials of an instance
     Credentials(credentials::Credentials),
-    /// Run the right etcdctl against an instance: cetcd ctl ID -- get --prefix /
+    /// Run the matching etcdctl against an instance: cetcd ctl ID -- get --prefix /
     Ctl(ctl::Ctl),
-    /// Change the number of members and wait until they serve
+    /// Change the number of members and wait until they are serving
     Resize(change::Resize),
-    /// Move every member to another version, one after another, and wait
+    /// Upgrade etcd one member at a time and wait until it is done
     Upgrade(change::Upgrade),
-    /// Show or change storage, names of the server certificate, and etcd's limits and times
+    /// Show or change disk size, certificate names, and etcd limits and timeouts
     Settings(settings::Settings),
-    /// Pay for a prepaid instance for more months
+    /// Extend the period of a prepaid instance
     Renew(change::Renew),
-    /// What instances have used and cost, by day
+    /// Show the daily usage and cost of instances
     Usage(usage::Usage),
-    /// etcd's own authentication: turn it on or off, give root another password, manage users and roles
+    /// Manage etcd authentication, users and roles
     #[command(subcommand)]
     Auth(auth::Auth),
-    /// A public address of an instance: open it to some networks, or close it
+    /// Open or close the public endpoint of an instance
     #[command(subcommand)]
     Internet(internet::Internet),
-    /// Prometheus instances: list them, let one watch an instance, delete one
+    /// Manage the Prometheus instances that monitor etcd
     #[command(subcommand)]
     Prometheus(prometheus::Prometheus),
-    /// Silence the alerts of an instance for a while, in the service's Alertmanager
+    /// Temporarily silence the alerts of an instance in Alertmanager
     #[command(subcommand)]
     Silence(silence::Silence),
-    /// List tasks
+    /// List ongoing and finished changes (tasks)
     Tasks(tasks::Tasks),
-    /// Cancel a change that is under way: the instance goes back to what it was before
+    /// Cancel a change in progress and roll it back
     Cancel(tasks::Cancel),
-    /// List what happened to an instance, and why
+    /// List the events of an instance, with their reasons
     Events(events::Events),
-    /// Backups: take, list, restore, prove, delete; read them on the host of the service
+    /// Take, list, restore, test and delete backups
     #[command(subcommand)]
     Snapshot(snapshot::Snapshots),
-    /// Policies that take backups
+    /// Manage backup schedules and retention
     #[command(subcommand)]
     Policy(policy::Policies),
-    /// Show the survivors of a lost quorum; with --yes, continue with the best
+    /// Show how to recover from quorum loss. With --yes, run the recovery
     Recover(recover::Recover),
-    /// Keep an instance from being deleted, or no longer
+    /// Turn deletion protection on or off
     Protect(recover::Protect),
-    /// Make instances as a file describes them
+    /// Create or update instances from a YAML or JSON file
     Apply(apply::Apply),
     /// Show what `apply` would change
     Diff(apply::Apply),
-    /// Change name, description, subnets, CPU and memory, or the history that is kept
+    /// Change the name, description, subnets, CPU, memory or history retention
     Modify(modify::Modify),
     #[command(flatten)]
     Operate(operate::Operate),
     #[command(flatten)]
     Inspect(members::Inspect),
-    /// Check this host and its service: clock, disks, limits, store, backups, versions, ports
+    /// Check this server's clock, disks, limits, store, backups, versions and ports
     Doctor(doctor::Doctor),
-    /// Write a support bundle without secrets
+    /// Write a support bundle that contains no secrets
     Report(report::Report),
-    /// Services by name: add one, choose one
+    /// Save connections to cetcd servers and switch between them
     #[command(subcommand)]
     Context(context::Contexts),
-    /// Show how many instances there are, and may be
+    /// Show the number of instances and the quota
     Quota,
-    /// List the versions of etcd on offer, or carry them to a host without internet
+    /// List available etcd versions, or transfer them to an offline host
     Versions(offers::Versions),
-    /// List the subnets that members can be in
+    /// List the subnets available for members
     Subnets,
-    /// Delete an instance and wait until nothing of it is left
+    /// Delete an instance and wait until it is gone
     Delete(instances::Delete),
-    /// The API itself: list its actions, print its schema, call one
+    /// List API actions, print the API schema, or call an action
     #[command(subcommand)]
     Api(api::Api),
-    /// Who may do what: sub-users, their key pairs and policies
+    /// Manage sub-users, groups, roles, key pairs and access policies
     #[command(subcommand)]
     Access(access::Access),
-    /// The audit log: who asked for which change, and whether the log is whole
+    /// List or verify the audit log
     #[command(subcommand)]
     Audit(audit::Audit),
-    /// Accounts, on the host of the service: each has instances and users of its own
+    /// Manage accounts, each with its own instances and users (run on the server)
     #[command(subcommand)]
     Account(accounts::Accounts),
-    /// Key pairs, on the host of the service
+    /// Manage API key pairs (run on the server)
     #[command(subcommand)]
     Key(keys::Keys),
-    /// The service's own state, on its host: copy it, restore it, bring it back where it was lost
+    /// Back up, restore or recover cetcd's own state (run on the server)
     #[command(subcommand)]
     Store(store::Stores),
-    /// Print completions for a shell
+    /// Print a shell completion script
     Completions {
-        /// The shell
+        /// Shell to print the script for
         shell: clap_complete::Shell,
-        /// Complete names and IDs of instances too, by asking the service
+        /// Also complete instance names and IDs, by querying the server
         #[arg(long)]
         names: bool,
     },
     /// Write the manual pages (for packages)
     #[command(hide = true)]
     Manual { dir: PathBuf },
-    /// Print what the reference pages are made of
+    /// Print the data that the reference docs are generated from
     #[command(hide = true)]
     Reference,
     /// Run the endpoint process of a host (started by serve)
@@ -272,31 +272,31 @@ enum Command {
         #[arg(long)]
         dir: PathBuf,
     },
-    /// Run members for a service in another process (docs/adding-a-runtime.md)
+    /// Run members on behalf of a server in another process (see docs/adding-a-runtime.md)
     #[command(hide = true)]
     Agent {
-        /// Address to listen at
+        /// Address to listen on
         #[arg(long)]
         listen: SocketAddr,
-        /// The agent's side of the certificates
+        /// Directory with the agent's certificates
         #[arg(long, value_name = "DIR")]
         certificates: PathBuf,
-        /// File with settings: those of the service
+        /// The server's configuration file
         #[arg(long, value_name = "FILE")]
         config: Option<PathBuf>,
     },
-    /// What the containers of an instance on Kubernetes run
+    /// Run the commands used inside the pods of an instance on Kubernetes
     #[command(hide = true, subcommand)]
     Pod(background::Pod),
-    /// Make the certificates by which an agent and a service know each other
+    /// Create the certificates for mutual TLS between an agent and a server
     #[command(hide = true)]
     AgentCertificates {
-        /// Where to: each side gets a folder in it
+        /// Output directory. The agent and the server each get a subdirectory
         dir: PathBuf,
-        /// Where the service reaches the agent
+        /// Address at which the server reaches the agent
         address: IpAddr,
     },
-    /// Let Prometheus read the metrics of members (started by serve)
+    /// Run the proxy that exposes member metrics to Prometheus (started by serve)
     #[command(hide = true)]
     MetricsProxy {
         #[arg(long)]
@@ -304,7 +304,7 @@ enum Command {
         #[arg(long)]
         members: PathBuf,
     },
-    /// Run a program in a session of its own (started by serve)
+    /// Run a program in a new session (started by serve)
     #[command(hide = true)]
     ExecSession {
         #[arg(last = true, required = true)]

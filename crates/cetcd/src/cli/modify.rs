@@ -15,25 +15,25 @@ use super::{
 pub struct Modify {
     /// Name or ID of the instance
     id: String,
-    /// Its new name
+    /// New name
     #[arg(long, group = "what")]
     name: Option<String>,
-    /// Free text
+    /// New description
     #[arg(long, group = "what")]
     description: Option<String>,
-    /// Subnet that members move to; may be given several times
+    /// Subnet to move the members to (repeatable)
     #[arg(long = "subnet", group = "what")]
     subnets: Vec<String>,
-    /// Cores of each member
+    /// CPU cores per member
     #[arg(long, group = "what", requires = "memory")]
     cpu: Option<u64>,
-    /// Memory of each member
+    /// Memory per member in GiB
     #[arg(long, group = "what", requires = "cpu", value_name = "GIB")]
     memory: Option<u64>,
-    /// The history that etcd keeps: a time such as 2h, or a number of revisions
+    /// How much key history etcd keeps: a duration such as 2h, or a number of revisions
     #[arg(long, group = "what", value_name = "RETENTION")]
     keep_history: Option<String>,
-    /// Stop waiting for a change after so many seconds; it continues
+    /// Seconds to wait for each change. The change continues after a timeout
     #[arg(long, default_value_t = 600)]
     timeout: u64,
 }

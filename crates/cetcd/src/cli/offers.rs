@@ -19,26 +19,26 @@ use crate::{bundle, serve};
 pub struct Versions {
     #[command(subcommand)]
     bundle: Option<Bundle>,
-    /// File with the settings of the service, which may name the folder of versions
+    /// The server's configuration file, which may set the directory of etcd versions
     #[arg(long, value_name = "FILE", global = true)]
     config: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Subcommand)]
 enum Bundle {
-    /// Pack versions of this machine into a bundle for a host without internet
+    /// Pack etcd versions into a bundle for an offline host
     Export {
-        /// The file to write, a .tar.gz
+        /// The .tar.gz file to write
         file: PathBuf,
-        /// The versions, downloaded where they are not installed; all installed ones unless given
+        /// Versions to include. Missing ones are downloaded [default: all installed versions]
         versions: Vec<EtcdVersion>,
-        /// Another file to take along, such as cetcd's package or a Prometheus; may be given several times
+        /// Extra file to include, such as the cetcd package or Prometheus (repeatable)
         #[arg(long, value_name = "FILE")]
         with: Vec<PathBuf>,
     },
-    /// Check a bundle and install its versions; on the host of the service
+    /// Verify a bundle and install its etcd versions (run on the server)
     Import {
-        /// The bundle
+        /// The bundle file
         file: PathBuf,
     },
 }

@@ -19,26 +19,26 @@ const LONGEST_STEP: Duration = Duration::from_secs(600);
 /// What an operator does by hand.
 #[derive(Debug, clap::Subcommand)]
 pub enum Operate {
-    /// Stop healing and changing an instance while you work on it
+    /// Pause automatic repair and changes while you work on an instance
     Pause {
         /// Name or ID of the instance
         id: String,
-        /// Why, for the next person
+        /// Reason for the pause, shown to other operators
         #[arg(long)]
         note: Option<String>,
     },
-    /// End the pause of an instance
+    /// Resume automatic repair and changes
     Resume {
         /// Name or ID of the instance
         id: String,
     },
-    /// Restart one member, or all of them one after another
+    /// Restart one member, or all members one at a time
     Restart(OnMember),
-    /// Transfer leadership to one member, or to any other
+    /// Transfer leadership to another member
     MoveLeader(OnMember),
-    /// Defragment one member, or all of them one after another
+    /// Defragment one member, or all members one at a time
     Defrag(OnMember),
-    /// Drop the history of keys before the current revision
+    /// Discard the key history before the current revision
     Compact {
         /// Name or ID of the instance
         id: String,

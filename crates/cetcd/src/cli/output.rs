@@ -78,13 +78,13 @@ pub(crate) use {inform, say};
 /// How data is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum Format {
-    /// For reading.
+    /// A table for people to read.
     Table,
-    /// For programs.
+    /// JSON for scripts.
     Json,
-    /// For programs and for reading.
+    /// YAML for people and scripts.
     Yaml,
-    /// Only IDs or names, one a line.
+    /// Only IDs or names, one per line.
     Name,
 }
 

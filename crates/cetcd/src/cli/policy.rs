@@ -12,16 +12,16 @@ use super::{
 /// Policies that take backups.
 #[derive(Debug, Subcommand)]
 pub enum Policies {
-    /// List the policies of an instance
+    /// List the backup policies of an instance
     List {
         /// Name or ID of the instance
         id: String,
     },
-    /// Make a policy: hourly with 24 kept, unless said otherwise
+    /// Create a backup policy. By default it takes a backup every hour and keeps 24
     Create(Settings),
-    /// Change a policy; what is left out stays
+    /// Change a backup policy. Omitted options are not changed
     Modify(Settings),
-    /// Delete a policy; the snapshots that it took stay
+    /// Delete a backup policy but keep its snapshots
     Delete {
         /// Name or ID of the instance
         id: String,
@@ -37,28 +37,28 @@ pub struct Settings {
     id: String,
     /// Name of the policy
     name: String,
-    /// Seconds from one backup to the next, 60 at least
+    /// Seconds between backups, at least 60
     #[arg(long, value_name = "SECONDS")]
     interval: Option<u64>,
-    /// How many of the newest are kept
+    /// Number of most recent backups to keep
     #[arg(long, value_name = "COUNT")]
     keep: Option<u64>,
-    /// Of so many hours the newest is kept beside
+    /// Also keep this many hourly backups (the newest of each hour)
     #[arg(long, value_name = "COUNT")]
     keep_hourly: Option<u64>,
-    /// Of so many days the newest is kept beside
+    /// Also keep this many daily backups (the newest of each day)
     #[arg(long, value_name = "COUNT")]
     keep_daily: Option<u64>,
-    /// Of so many weeks the newest is kept beside
+    /// Also keep this many weekly backups (the newest of each week)
     #[arg(long, value_name = "COUNT")]
     keep_weekly: Option<u64>,
-    /// Make a restore test of every so many; 0: none
+    /// Run a restore test on one in every COUNT backups. 0 turns the tests off
     #[arg(long, value_name = "COUNT")]
     prove_every: Option<u64>,
-    /// Bucket that the backups go to; else the service's own
+    /// Bucket to store the backups in [default: the server's backup storage]
     #[arg(long)]
     bucket: Option<String>,
-    /// etcd user that takes them where authentication is on; the password comes from CETCD_SNAPSHOT_PASSWORD
+    /// The etcd user that takes the backups if authentication is on. The password is read from CETCD_SNAPSHOT_PASSWORD
     #[arg(long)]
     user: Option<String>,
 }

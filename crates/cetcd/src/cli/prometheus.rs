@@ -20,50 +20,50 @@ use super::{
 /// Prometheus instances.
 #[derive(Debug, Subcommand)]
 pub enum Prometheus {
-    /// List those that instances of the region can be watched by
+    /// List the Prometheus instances available in the region
     List,
-    /// Show one, with what its user is let in by
+    /// Show a Prometheus instance and its login credentials
     Get {
         /// ID of the Prometheus instance
         id: String,
     },
-    /// Let an instance be watched by one that there is, or by a new one
+    /// Monitor an etcd instance with an existing or a new Prometheus instance
     Attach {
         /// Name or ID of the instance
         id: String,
         /// ID of the Prometheus instance
         #[arg(required_unless_present = "new", conflicts_with = "new")]
         prometheus: Option<String>,
-        /// Make a new one in this subnet
+        /// Create a new Prometheus instance in this subnet
         #[arg(long, value_name = "SUBNET")]
         new: Option<String>,
-        /// Days that a new one keeps data
+        /// Data retention of the new Prometheus instance, in days
         #[arg(long, default_value_t = 15)]
         retention: u32,
-        /// User of a new one's Grafana, where one is run
+        /// Grafana user name for the new Prometheus instance, if the server runs Grafana
         #[arg(long, default_value = "admin")]
         grafana_user: String,
-        /// Variable of the environment that holds that user's password
+        /// Environment variable that contains the Grafana password
         #[arg(long, value_name = "NAME", default_value = "CETCD_GRAFANA_PASSWORD")]
         grafana_password_env: String,
         #[command(flatten)]
         wait: Wait,
     },
-    /// Let an instance be watched by none
+    /// Stop monitoring an etcd instance with Prometheus
     Detach {
         /// Name or ID of the instance
         id: String,
         #[command(flatten)]
         wait: Wait,
     },
-    /// Delete one with all that it kept, and wait until it is gone
+    /// Delete a Prometheus instance and its data, and wait until it is gone
     Delete {
         /// ID of the Prometheus instance
         id: String,
     },
-    /// Write Grafana's dashboards and Prometheus' rules to a folder, for those that run elsewhere
+    /// Export the Grafana dashboards and Prometheus rules for use in your own installation
     Dashboards {
-        /// The folder
+        /// Directory to write to
         #[arg(long, value_name = "DIR")]
         write: PathBuf,
     },

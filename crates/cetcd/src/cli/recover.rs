@@ -24,7 +24,7 @@ pub struct Recover {
 pub struct Protect {
     /// Name or ID of the instance
     id: String,
-    /// Let it be deleted again
+    /// Turn deletion protection off
     #[arg(long)]
     off: bool,
 }

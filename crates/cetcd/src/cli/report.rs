@@ -28,12 +28,12 @@ const PARTS: [(&str, &str); 6] = [
 /// Writes a support bundle.
 #[derive(Debug, clap::Args)]
 pub struct Report {
-    /// Name or ID of the instance; all unless given
+    /// Name or ID of the instance [default: all instances]
     id: Option<String>,
-    /// The file to write
+    /// File to write
     #[arg(long, short, default_value = "cetcd-report.tar.gz")]
     file: PathBuf,
-    /// Add the members' logs, which may name keys and users of the cluster
+    /// Include the members' logs, which may contain key names and etcd user names
     #[arg(long)]
     logs: bool,
     #[command(flatten)]

@@ -14,34 +14,35 @@ use super::{
 pub struct Settings {
     /// Name or ID of the instance
     id: String,
-    /// Storage of each member in GB; it never shrinks. A database takes half of it, at most 8 GiB
+    /// Disk size per member in GB. It cannot be reduced. The database quota is half the disk size, up to 8 GiB
     #[arg(long, value_name = "GB")]
     disk_size: Option<u64>,
-    /// More domain names of the server certificate, separated by commas; empty for none
+    /// Additional domain names for the server certificate, comma-separated. An empty value clears the list
     #[arg(long, value_name = "NAMES")]
     custom_domains: Option<String>,
-    /// More addresses of the server certificate, separated by commas; empty for none
+    /// Additional IP addresses for the server certificate, comma-separated. An empty value clears the list
     #[arg(long, value_name = "ADDRESSES")]
     custom_ips: Option<String>,
-    /// The largest request that etcd takes, in bytes
+    /// Maximum size of an etcd request in bytes
     #[arg(long, value_name = "BYTES")]
     max_request_bytes: Option<u64>,
-    /// How many operations a transaction may have
+    /// Maximum number of operations in a transaction
     #[arg(long, value_name = "COUNT")]
     max_txn_ops: Option<u64>,
-    /// After how many entries of its log a member makes a raft snapshot
+    /// Number of log entries between Raft snapshots
     #[arg(long, value_name = "COUNT")]
     snapshot_count: Option<u64>,
-    /// Between two heartbeats of the leader, in milliseconds
+    /// Interval between leader heartbeats in milliseconds
     #[arg(long, value_name = "MS")]
     heartbeat_interval: Option<u64>,
-    /// After how long without a heartbeat another leader is elected, in milliseconds
+    /// Time in milliseconds without a heartbeat before the members elect a new leader
     #[arg(long, value_name = "MS")]
     election_timeout: Option<u64>,
-    /// When upkeep may disturb a little, such as '02:00-05:00 Asia/Shanghai'; empty for the service's window
+    /// Daily maintenance window, such as '02:00-05:00 Asia/Shanghai'. An empty value selects the server's default
+    /// window
     #[arg(long)]
     window: Option<String>,
-    /// Whether it is upgraded to new patches in its window, after a restore test
+    /// Upgrade to new patch releases automatically, during the maintenance window and after a restore test
     #[arg(long, value_parser = ["off", "patch"])]
     auto_upgrade: Option<String>,
     #[command(flatten)]

@@ -13,30 +13,30 @@ use super::{
 /// Silences of an instance.
 #[derive(Debug, Subcommand)]
 pub enum Silence {
-    /// Silence its alerts from now on; it is healed as before
+    /// Silence the alerts of an instance, starting now. Automatic repair continues
     Add {
         /// Name or ID of the instance
         id: String,
-        /// For how long, such as 30m or 2h; at most 720h
+        /// Duration of the silence, such as 30m or 2h (at most 720h)
         #[arg(long = "for", value_name = "TIME")]
         time: SignedDuration,
-        /// Why, for the next person
+        /// Reason for the silence, shown to other operators
         #[arg(long)]
         note: String,
-        /// Only the alerts of this condition, such as MembersHealthy
+        /// Silence only the alerts for this health condition, such as MembersHealthy
         #[arg(long)]
         condition: Option<String>,
     },
-    /// List its silences
+    /// List the silences of an instance
     List {
         /// Name or ID of the instance
         id: String,
     },
-    /// End one of its silences, or all
+    /// End one silence or all silences of an instance
     End {
         /// Name or ID of the instance
         id: String,
-        /// ID of the silence; all unless given
+        /// ID of the silence [default: all silences]
         silence: Option<String>,
     },
 }

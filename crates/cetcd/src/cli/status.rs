@@ -20,7 +20,7 @@ use super::{
 /// Shows how instances are.
 #[derive(Debug, clap::Args)]
 pub struct Status {
-    /// Name or ID of the instance; all unless given, the worst first
+    /// Name or ID of the instance [default: all instances, worst first]
     id: Option<String>,
 }
 
@@ -29,23 +29,23 @@ pub struct Status {
 pub struct Wait {
     /// Name or ID of the instance
     id: String,
-    /// What is waited for
+    /// State to wait for
     #[arg(long = "for", value_enum, default_value_t = State::Healthy)]
     state: State,
-    /// Stop waiting after so many seconds
+    /// Seconds to wait before timing out
     #[arg(long, default_value_t = 600)]
     timeout: u64,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 enum State {
-    /// Its status is running
+    /// The instance has the status `running`
     Running,
-    /// Nothing is wrong with it
+    /// The instance has no health problems
     Healthy,
-    /// No change of it is under way
+    /// No change is in progress
     Idle,
-    /// Its last change has succeeded; an error where that failed
+    /// The last change has succeeded. The command fails if that change failed
     Task,
 }
 

@@ -11,9 +11,9 @@ use super::{
 /// Lists tasks, the newest first.
 #[derive(Debug, clap::Args)]
 pub struct Tasks {
-    /// Only those about this instance
+    /// Show only the tasks of this instance
     instance: Option<String>,
-    /// Only the task with this ID
+    /// Show only the task with this ID
     #[arg(long, value_name = "ID")]
     task: Option<String>,
 }
@@ -21,7 +21,7 @@ pub struct Tasks {
 /// Cancels a change.
 #[derive(Debug, clap::Args)]
 pub struct Cancel {
-    /// ID of the task; `cetcd tasks` lists them
+    /// ID of the task, as shown by `cetcd tasks`
     task: String,
 }
 

@@ -28,15 +28,15 @@ const HEADINGS: [&str; 9] =
 /// Shows usage by day and instance.
 #[derive(Debug, clap::Args)]
 pub struct Usage {
-    /// ID of an instance; all unless given
+    /// ID of the instance [default: all instances]
     id: Option<String>,
-    /// The first day, by UTC [default: the first of this month]
+    /// First day to report, in UTC [default: the first day of this month]
     #[arg(long, value_name = "DATE")]
     from: Option<String>,
-    /// The last day [default: today]
+    /// Last day to report [default: today]
     #[arg(long, value_name = "DATE")]
     to: Option<String>,
-    /// Print comma-separated values
+    /// Print CSV
     #[arg(long)]
     csv: bool,
 }

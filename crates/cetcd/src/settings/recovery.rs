@@ -31,9 +31,9 @@ impl Recovery {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Deserialize, clap::ValueEnum)]
 #[serde(rename_all = "lowercase")]
 pub enum RecoveryPolicy {
-    /// A person, by RecoverEtcdInstance.
+    /// An operator starts recovery with `cetcd recover` or RecoverEtcdInstance.
     #[default]
     Manual,
-    /// The service, where no restart can bring the quorum back.
+    /// The server starts recovery if no restart can bring the quorum back.
     Automatic,
 }

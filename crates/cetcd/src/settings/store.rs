@@ -9,19 +9,20 @@ use serde::{Deserialize, Serialize};
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, clap::Args)]
 #[serde(default, deny_unknown_fields)]
 pub struct Store {
-    /// An etcd cluster that several control planes share, as etcd://HOST:2379,… [default: SQLite in the data directory]
+    /// External etcd cluster to store state in, shared by several cetcd servers: etcd://HOST:2379,… [default: SQLite in
+    /// the data directory]
     #[arg(long = "store", value_name = "URL")]
     pub url: Option<String>,
-    /// PEM file with the CA of that etcd; no TLS without it
+    /// PEM file with the CA certificate of the --store cluster. Without it, TLS is not used
     #[arg(long = "store-ca", value_name = "FILE")]
     pub ca: Option<PathBuf>,
-    /// PEM file with the certificate that is presented to it
+    /// PEM file with the client certificate for the --store cluster
     #[arg(long = "store-cert", value_name = "FILE")]
     pub cert: Option<PathBuf>,
-    /// PEM file with the key of that certificate
+    /// PEM file with the private key for --store-cert
     #[arg(long = "store-key", value_name = "FILE")]
     pub key: Option<PathBuf>,
-    /// File with 32 bytes, which are the master key where the data directory has none
+    /// File with a 32-byte master key, used if the data directory has none
     #[arg(long, value_name = "FILE")]
     pub master_key: Option<PathBuf>,
 }

@@ -13,27 +13,27 @@ use crate::cli::{
 /// Groups.
 #[derive(Debug, Subcommand)]
 pub enum Groups {
-    /// Make a group: its policies hold for everyone in it
+    /// Create a group, whose policies apply to all its users
     Create {
-        /// Its name
+        /// Name of the group
         name: String,
-        /// A policy to attach to it, by name; several times for several
+        /// Name of a policy to attach (repeatable)
         #[arg(long, value_name = "NAME")]
         policy: Vec<String>,
-        /// A user to put into it, by name; several times for several
+        /// Name of a user to add (repeatable)
         #[arg(long, value_name = "NAME")]
         user: Vec<String>,
     },
-    /// List the groups
+    /// List groups
     List,
-    /// Put a user into a group
+    /// Add a user to a group
     Add {
         /// Name of the group
         group: String,
         /// Name of the user
         user: String,
     },
-    /// Take a user out of a group
+    /// Remove a user from a group
     Remove {
         /// Name of the group
         group: String,
@@ -54,9 +54,9 @@ pub enum Groups {
         /// Name of the group
         group: String,
     },
-    /// Delete a group; its users stay
+    /// Delete a group but keep its users
     Delete {
-        /// Its name
+        /// Name of the group
         name: String,
     },
 }

@@ -15,26 +15,26 @@ use crate::cli::{
 /// Policies.
 #[derive(Debug, Subcommand)]
 pub enum Policies {
-    /// Write a policy, or change the one that has this name
+    /// Create a policy, or update the policy with this name
     Write {
-        /// Its name
+        /// Name of the policy
         name: String,
-        /// File with its document; `-` for standard input
+        /// File with the policy document, or `-` for standard input
         file: PathBuf,
     },
-    /// List the presets and the account's own policies
+    /// List preset and custom policies
     List,
-    /// Show what a policy says
+    /// Show a policy document
     Show {
-        /// Its name
+        /// Name of the policy
         name: String,
     },
-    /// Delete a policy: what it allowed and denied ends at once
+    /// Delete a policy, with immediate effect wherever it is attached
     Delete {
-        /// Its name
+        /// Name of the policy
         name: String,
     },
-    /// Attach a policy to a user: it holds from the next request on
+    /// Attach a policy to a user, effective from the user's next request
     Attach {
         /// Name of the policy
         policy: String,

@@ -13,35 +13,35 @@ use crate::cli::{
 /// Roles.
 #[derive(Debug, Subcommand)]
 pub enum Roles {
-    /// Make a role, or change who may take it on where there is one with this name
+    /// Create a role, or change who may assume an existing role
     Write {
-        /// Its name
+        /// Name of the role
         name: String,
-        /// An account whose users may take it on, or one user as ACCOUNT:USER, by number; several times for several
+        /// Numeric ID of an account whose users may assume the role, or ACCOUNT:USER for a single user (repeatable)
         #[arg(long, value_name = "ACCOUNT[:USER]", required_unless_present = "login")]
         trust: Vec<String>,
-        /// Whom of an identity provider it is for: `github=repo:me/app:*`; several times for several
+        /// Identity provider and subject that may assume the role, such as `github=repo:me/app:*` (repeatable)
         #[arg(long, value_name = "PROVIDER=SUBJECT")]
         login: Vec<String>,
-        /// A policy to attach to it, by name; several times for several
+        /// Name of a policy to attach (repeatable)
         #[arg(long, value_name = "NAME")]
         policy: Vec<String>,
     },
-    /// List the roles
+    /// List roles
     List,
-    /// Delete a role: temporary key pairs of it may do nothing more
+    /// Delete a role and invalidate its temporary credentials
     Delete {
-        /// Its name
+        /// Name of the role
         name: String,
     },
-    /// Take a role on: prints a temporary key pair for the environment
+    /// Assume a role and print its temporary credentials as environment variables
     Assume {
-        /// The role as `cetcd access role list` shows it
+        /// ARN of the role, as shown by `cetcd access role list`
         arn: String,
-        /// A name for the session, by which the audit log knows it
+        /// Session name to record in the audit log
         #[arg(long, default_value = "cetcd")]
         session: String,
-        /// How long, in seconds
+        /// Lifetime of the credentials in seconds
         #[arg(long, value_name = "SECONDS")]
         duration: Option<u64>,
     },

@@ -13,22 +13,22 @@ use crate::cli::{
 /// Sub-users.
 #[derive(Debug, Subcommand)]
 pub enum Users {
-    /// Make a user with a key pair. It may do what its policies allow, and nothing without one
+    /// Create a user and a key pair. The user has no permissions until a policy is attached
     Create {
-        /// Its name
+        /// Name of the user
         name: String,
-        /// A policy to attach to it, by name; several times for several
+        /// Name of a policy to attach (repeatable)
         #[arg(long, value_name = "NAME")]
         policy: Vec<String>,
-        /// What is to be noted about it
+        /// A note about the user
         #[arg(long)]
         remark: Option<String>,
     },
-    /// List the users
+    /// List users
     List,
-    /// Delete a user with its key pairs
+    /// Delete a user and its key pairs
     Delete {
-        /// Its name
+        /// Name of the user
         name: String,
     },
 }
@@ -36,35 +36,35 @@ pub enum Users {
 /// Key pairs of sub-users.
 #[derive(Debug, Subcommand)]
 pub enum Keys {
-    /// Make a key pair; a user has at most two
+    /// Create a key pair (at most two per user)
     Create {
         /// Name of the user
         user: String,
     },
-    /// List the key pairs of a user; secrets are never shown
+    /// List the key pairs of a user, without their secret keys
     List {
         /// Name of the user
         user: String,
     },
-    /// Let a key pair be used no longer
+    /// Disable a key pair
     Disable {
         /// Name of the user
         user: String,
-        /// The key pair's secret ID
+        /// Secret ID of the key pair
         secret_id: String,
     },
-    /// Let a key pair be used again
+    /// Enable a disabled key pair
     Enable {
         /// Name of the user
         user: String,
-        /// The key pair's secret ID
+        /// Secret ID of the key pair
         secret_id: String,
     },
-    /// Delete a key pair for good
+    /// Delete a key pair permanently
     Delete {
         /// Name of the user
         user: String,
-        /// The key pair's secret ID
+        /// Secret ID of the key pair
         secret_id: String,
     },
 }

@@ -19,31 +19,31 @@ const PAGE: usize = 100;
 /// Users of a cluster.
 #[derive(Debug, Subcommand)]
 pub enum Users {
-    /// List the users with their roles
+    /// List etcd users and their roles
     List {
         /// Name or ID of the instance
         id: String,
     },
-    /// Make a user, or change it; what is not named stays as it is
+    /// Create or update an etcd user. Omitted options are not changed
     Set {
         /// Name or ID of the instance
         id: String,
         /// Name of the user
         name: String,
-        /// A role that it is to have, and no other than those named here
+        /// Role to grant (repeatable). Replaces the user's current roles
         #[arg(long = "role", value_name = "ROLE")]
         roles: Vec<String>,
-        /// It is to have no role
+        /// Revoke all roles from the user
         #[arg(long, conflicts_with = "roles")]
         no_roles: bool,
-        /// Ask for its password on the terminal
+        /// Prompt for the user's password
         #[arg(long)]
         password: bool,
-        /// Read its password from standard input
+        /// Read the user's password from standard input
         #[arg(long, conflicts_with = "password")]
         password_stdin: bool,
     },
-    /// Delete a user
+    /// Delete an etcd user
     Delete {
         /// Name or ID of the instance
         id: String,
@@ -55,25 +55,25 @@ pub enum Users {
 /// Roles of a cluster.
 #[derive(Debug, Subcommand)]
 pub enum Roles {
-    /// List the roles with what they allow
+    /// List etcd roles and their permissions
     List {
         /// Name or ID of the instance
         id: String,
     },
-    /// Make a role, or change what it allows to exactly what is named here
+    /// Create an etcd role or replace its permissions
     Set {
         /// Name or ID of the instance
         id: String,
         /// Name of the role
         name: String,
-        /// What it may do with all keys that begin so: read=/app/, write=/app/ or readwrite=/app/
+        /// Grant access to all keys with a prefix: read=/app/, write=/app/ or readwrite=/app/ (repeatable)
         #[arg(long = "prefix", value_name = "TYPE=PREFIX")]
         prefixes: Vec<Grant>,
-        /// What it may do with one key
+        /// Grant access to a single key, such as read=/app/config (repeatable)
         #[arg(long = "key", value_name = "TYPE=KEY")]
         keys: Vec<Grant>,
     },
-    /// Delete a role, and take it from its users
+    /// Delete an etcd role and revoke it from its users
     Delete {
         /// Name or ID of the instance
         id: String,
