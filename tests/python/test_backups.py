@@ -487,8 +487,6 @@ def test_backups_go_with_their_instance_where_that_was_asked_for(own_server, ver
 @pytest.mark.timeout(300)
 def test_backups_outlive_the_service_s_database_where_the_master_key_is_kept(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
-    # It is made anew every ten minutes: this one is from before the instance.
-    until("the store is copied beside the backups", lambda: [path for path in below(server.data_dir / "backups") if path.parent.parent.name == "control-plane"], 30)
     instance, etcd, certificates = made(server, version, tmp_path, 1)
     quiet(api, instance)
     with Client(etcd["Endpoint"], certificates) as client:
@@ -501,6 +499,7 @@ def test_backups_outlive_the_service_s_database_where_the_master_key_is_kept(own
     for path in server.data_dir.iterdir():
         if path.name not in ("master.key", "backups"):
             shutil.rmtree(path) if path.is_dir() else path.unlink()
+    shutil.rmtree(server.data_dir / "backups/control-plane")
     cetcd(server, "store", "recover")
     server.start()
     api = Sdk(server)

@@ -56,6 +56,9 @@ pub enum Error {
         /// What it said.
         reason: String,
     },
+    /// Another service has taken the storage over, so this one must not change it. The text says what to do.
+    #[error("{0}")]
+    Fenced(String),
     /// The storage, or the disk for temporary files, is full.
     #[error("there is no space left to {doing}: {reason}; free some, or keep fewer snapshots")]
     Full {

@@ -109,7 +109,9 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     // Ours until everything else is closed.
     let dir = DataDir::claim(&settings.data_dir)?;
     let _members = settings.runtime.remote()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
-    let mut state = state::open(&dir.path, &settings.store).await?;
+    let mut state = state::open(&dir.path, &settings).await?;
+    let copies = Arc::new(Copies::new(&state, &dir.path, storage(&settings, &dir.path)?).await?);
+    let is_checked = copies.check_at_start().await?;
     let (base, follow_view) = open(settings, dir.path.clone(), &state).await?;
     let accounts = root::open_accounts(&base, &stop).await?;
     if let Backend::Embedded(state) = &mut state.backend {
@@ -182,31 +184,27 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         resources,
         observed: CancellationToken::new(),
     };
-    let (all_observed, storage) = (leader.observed.clone(), storage(&base.settings, &base.dir)?);
+    let all_observed = leader.observed.clone();
 
     let background = TaskTracker::new();
-    match (&state.backend, base.candidate.clone()) {
-        (Backend::Shared(store), Some(candidate)) => {
-            gateway.replicate(Replica::new(Arc::clone(&base.store), Arc::clone(&base.view), accounts));
-            // Observing is the leader's, which may be another.
-            all_observed.cancel();
-            let election = election::Election {
-                may_lead: election::may_lead(&base).await?,
-                candidate,
-                store: store.clone(),
-                dir: base.dir.clone(),
-                storage,
-            };
-            background.spawn(election.run(leader, stop.clone()));
-        }
-        (backend, _) => {
-            if let Backend::Embedded(state) = backend {
-                background
-                    .spawn(Copies { store: state.store.clone(), dir: base.dir.clone(), storage }.run(stop.clone()));
-            }
-            let stop = stop.clone();
-            background.spawn(async move { leader.lead(&stop).await });
-        }
+    if let (Backend::Shared(store), Some(candidate)) = (&state.backend, base.candidate.clone()) {
+        gateway.replicate(Replica::new(Arc::clone(&base.store), Arc::clone(&base.view), accounts));
+        // Observing is the leader's, which may be another.
+        all_observed.cancel();
+        let election = election::Election {
+            may_lead: election::may_lead(&base).await?,
+            candidate,
+            store: store.clone(),
+            copies: Arc::clone(&copies),
+        };
+        let store = store.clone();
+        background.spawn(stop.clone().run_until_cancelled_owned(async move { store.keep_checking().await }));
+        background.spawn(election.run(leader, stop.clone()));
+    } else {
+        let copies = Arc::clone(&copies);
+        background.spawn(stop.clone().run_until_cancelled_owned(async move { copies.follow_store().await }));
+        let stop = stop.clone();
+        background.spawn(async move { leader.lead(&stop).await });
     }
     background.spawn(supervisor::warn_of_kill_mode());
     if let Some(copy) = audit_copy(&base.settings, &base.dir) {
@@ -230,12 +228,19 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
             }
         }
     };
-    let (served, ()) = tokio::join!(gateway.run(listener, tls, stop.clone()), ready);
+    let check = async {
+        let checked = if is_checked { None } else { stop.run_until_cancelled(copies.check_until_known()).await };
+        checked.transpose().inspect_err(|_| stop.cancel())
+    };
+    let copy_audit_log = stop.run_until_cancelled(copies.follow_audit_log());
+    let (served, (), checked, _) = tokio::join!(gateway.run(listener, tls, stop.clone()), ready, check, copy_audit_log);
     served?;
     stop.cancel();
     background.close();
     background.wait().await;
+    copies.finish().await;
     state.close().await?;
+    checked?;
     tracing::info!("stopped; members and endpoints go on");
     Ok(())
 }

@@ -1,6 +1,7 @@
 //! The data directory: closed to other users, worked on by one `serve` at a time, and its state opened, or refused with the
 //! way out.
 
+pub mod members;
 pub mod shared;
 
 use std::{
@@ -8,18 +9,23 @@ use std::{
     os::unix::fs::{OpenOptionsExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, bail, ensure};
 use cetcd_store::{
     Error, Store, Trouble, migrate,
     seal::{MasterKey, Sealer},
-    state::{KEY_FILE, State as Embedded},
+    sqlite::SqliteStore,
+    state::{KEY_FILE, STORE_FILE, State as Embedded, has_canary_of, recover, rotate},
 };
-use cetcd_store_etcd::EtcdStore;
 use tokio::sync::watch;
 
-use crate::{settings, system::private_dir};
+use self::shared::Shared;
+use crate::{copies::fetch, settings::Settings, storage, system::private_dir};
+
+/// How long a first start waits for backup storage.
+const SEARCH_WITHIN: Duration = Duration::from_secs(10);
 
 /// What works on a data directory.
 const SERVE: &str = "`cetcd serve`";
@@ -120,7 +126,7 @@ pub enum Backend {
     /// SQLite in the data directory.
     Embedded(Embedded),
     /// An etcd cluster, which other control planes may use too.
-    Shared(EtcdStore),
+    Shared(Shared),
 }
 
 impl From<Embedded> for State {
@@ -143,31 +149,106 @@ impl State {
         let Backend::Embedded(state) = self.backend else { return Ok(()) };
         Ok(state.store.close().await?)
     }
+
+    /// Adds the guard to a store in etcd. SQLite has its own.
+    async fn guarded(mut self, dir: &Path) -> Result<Self> {
+        if let Backend::Shared(shared) = &mut self.backend {
+            let guard = shared::guard(dir, &self.store).await?;
+            self.store = Arc::new(guard.clone());
+            shared.guard_with(guard);
+        }
+        Ok(self)
+    }
 }
 
 /// Opens the state of the service in `dir`, or makes it at the first start.
-pub async fn open(dir: &Path, settings: &settings::Store) -> Result<State> {
-    let key = settings.master_key.as_deref().map(read_key).transpose()?;
+pub async fn open(dir: &Path, settings: &Settings) -> Result<State> {
+    finish_key_switch(dir).await?;
+    if dir.join(rotate::PREVIOUS_KEY_FILE).try_exists()? {
+        tracing::warn!(
+            "backup storage still needs the previous master key: stop the service and run `cetcd store rotate-key`"
+        );
+    }
+    let key = settings.store.master_key.as_deref().map(MasterKey::load_given).transpose()?;
     let remembered = shared::remembered(dir)?;
-    let state = match settings.url.as_ref().map(|_| settings).or(remembered.as_ref()) {
-        Some(settings) => shared::open(dir, settings, key).await?,
-        None => Embedded::open_with(dir, key.as_ref()).await.map_err(|error| with_way_out(error, dir))?.into(),
+    let may_begin = require_no_earlier_store(dir, settings);
+    let state = if let Some(etcd) = settings.store.url.as_ref().map(|_| &settings.store).or(remembered.as_ref()) {
+        shared::open(dir, etcd, key, may_begin).await?.guarded(dir).await?
+    } else {
+        if key.is_some() && !dir.join(STORE_FILE).try_exists()? {
+            may_begin.await?;
+        }
+        Embedded::open_with(dir, key.as_ref()).await.map_err(|error| with_way_out(error, dir))?.into()
     };
     migrate::require_settled(state.store.as_ref()).await?;
     Ok(state)
 }
 
-/// A mounted Secret can be read by a group, which a key in the data directory must not.
-fn read_key(path: &Path) -> Result<MasterKey> {
-    let bytes = fs::read(path).with_context(|| format!("cannot read the master key {}", path.display()))?;
-    let wrong = |_| anyhow!("the master key {} has not 32 bytes; `head -c 32 /dev/urandom` makes one", path.display());
-    bytes.try_into().map(MasterKey::from_bytes).map_err(wrong)
+/// Refuses to start an empty store under a master key that opens a copy with instances in backup storage.
+async fn require_no_earlier_store(dir: &Path, settings: &Settings) -> Result<()> {
+    let keys: Vec<_> = settings.store.master_key.iter().cloned().chain(recover::keys_in(dir)).collect();
+    if fetch::sealers(&keys).is_empty() {
+        return Ok(());
+    }
+    let (storage, work) = (storage::storage(settings, dir)?, tempfile::tempdir_in(dir)?);
+    let fetched = tokio::time::timeout(SEARCH_WITHIN, fetch::copies(storage.as_ref(), &keys, work.path())).await;
+    // A new store has its own identity, so it overwrites no copy even if this check is impossible.
+    let fetched = fetched.map_err(anyhow::Error::from).flatten().unwrap_or_else(|error| {
+        tracing::warn!("cannot check backup storage for copies of an earlier store: {error:#}");
+        fetch::Fetched::default()
+    });
+    for (copy, file) in fetched.files {
+        ensure!(
+            !recover::search(&[file], &keys).sources.iter().any(|source| source.is_used),
+            "the store is empty, but backup storage has its copy {} with instances. Nothing was changed, and clusters keep \
+             serving. Run `cetcd store recover` to bring it back. A new service needs another master key or `backup.url`",
+            copy.name
+        );
+    }
+    Ok(())
+}
+
+/// Switches the store in `dir` to the new master key, if a rotation has begun.
+pub async fn finish_key_switch(dir: &Path) -> Result<()> {
+    if !rotate::is_switching(dir)? {
+        return Ok(());
+    }
+    let switch = async |store: &dyn Store| {
+        let Err(error) = rotate::switch(store, dir).await else { return Ok(()) };
+        // The new key can be dropped only if no record is sealed with it.
+        let old = Sealer::new(&MasterKey::load_present(dir.join(KEY_FILE))?);
+        if migrate::require_settled(store).await.is_ok()
+            && has_canary_of(store, &old).await?
+            && matches!(error, Error::Migration(_))
+        {
+            fs::remove_file(dir.join(rotate::NEXT_KEY_FILE))?;
+            bail!("{error}. The master key was not changed");
+        }
+        Err(anyhow!(error)
+            .context("the rotation of the master key is not finished; run `cetcd store rotate-key` again"))
+    };
+    if let Some(etcd) = shared::remembered(dir)? {
+        return switch(&shared::connect(&etcd).await?).await;
+    }
+    let store = SqliteStore::open(dir.join(STORE_FILE)).map_err(|error| with_way_out(error, dir))?;
+    switch(&store).await?;
+    Ok(store.close().await?)
 }
 
 /// Opens the state of the service in `dir` for a command beside the service, or in its place.
 pub async fn open_present(dir: &Path) -> Result<State> {
+    open_unguarded(dir).await?.guarded(dir).await
+}
+
+/// The same for commands that work on a store that was rolled back or is being migrated.
+pub async fn open_unguarded(dir: &Path) -> Result<State> {
+    ensure!(
+        !rotate::is_switching(dir)?,
+        "a rotation of the master key in {} was interrupted; run `cetcd store rotate-key` to finish it",
+        dir.display()
+    );
     if let Some(settings) = shared::remembered(dir)? {
-        return shared::open(dir, &settings, None).await;
+        return shared::open(dir, &settings, None, async { Ok(()) }).await;
     }
     match Embedded::open_present(dir).await {
         Err(Error::Missing { evidence, .. }) if evidence == dir => {

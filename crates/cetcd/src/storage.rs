@@ -21,11 +21,18 @@ pub fn storage(settings: &Settings, dir: &Path) -> Result<Arc<dyn ObjectStore>> 
     store::open_with(&location, credentials.as_ref()).context("`backup.url`")
 }
 
+/// Where that storage is.
+pub fn location(settings: &Settings, dir: &Path) -> Result<Location> {
+    settings
+        .backup
+        .url
+        .as_deref()
+        .map_or_else(|| Ok(Location::in_data_dir(dir)), Location::parse)
+        .context("`backup.url`")
+}
+
 fn place(settings: &Settings, dir: &Path) -> Result<(Location, Option<store::Credentials>)> {
-    let location = match &settings.backup.url {
-        Some(url) => Location::parse(url).context("`backup.url`")?,
-        None => Location::in_data_dir(dir),
-    };
+    let location = location(settings, dir)?;
     let keys = settings.backup.access_key_id.as_ref().zip(settings.backup.secret_access_key.as_ref());
     let credentials = keys.map(|(id, secret)| store::Credentials {
         access_key_id: id.clone(),

@@ -36,8 +36,8 @@ pub(crate) struct Cluster {
     moves: watch::Sender<usize>,
     revision: AtomicU64,
     trouble: watch::Sender<Option<Trouble>>,
-    /// It has used its quota up: that reads are answered says nothing.
-    is_full: AtomicBool,
+    /// It refuses requests, for example over its quota or without permission. Only an accepted write clears this.
+    is_refusing: AtomicBool,
 }
 
 impl Cluster {
@@ -68,7 +68,7 @@ impl Cluster {
             return Err(unusable());
         }
         let (moves, trouble) = (watch::Sender::new(0), watch::Sender::new(None));
-        Ok(Self { name, clients, moves, revision: AtomicU64::new(0), trouble, is_full: AtomicBool::new(false) })
+        Ok(Self { name, clients, moves, revision: AtomicU64::new(0), trouble, is_refusing: AtomicBool::new(false) })
     }
 
     /// Asks one member after another until one answers. An attempt without an answer may have had its effect.
@@ -79,7 +79,7 @@ impl Cluster {
             let why = match timeout(ATTEMPT, request(self.clients[moves % self.clients.len()].clone())).await {
                 Ok(Err(error)) if !is_refusal(&error) => text(&error),
                 Ok(answer) => {
-                    if !self.is_full.load(Ordering::Relaxed) {
+                    if !self.is_refusing.load(Ordering::Relaxed) {
                         self.recovered();
                     }
                     return Ok(answer);
@@ -125,8 +125,8 @@ impl Cluster {
     /// What a refusal is to a caller.
     pub fn refused(&self, error: &etcd_client::Error) -> Error {
         let reason = format!("etcd at {} refuses: {}", self.name, text(error));
-        if reason.contains("database space exceeded") {
-            self.is_full.store(true, Ordering::Relaxed);
+        if concerns_all_requests(error) {
+            self.is_refusing.store(true, Ordering::Relaxed);
             return self.failed(reason);
         }
         Error::Unwritable { reason }
@@ -134,7 +134,7 @@ impl Cluster {
 
     /// All is well again.
     pub fn recovered(&self) {
-        self.is_full.store(false, Ordering::Relaxed);
+        self.is_refusing.store(false, Ordering::Relaxed);
         if self.trouble.send_if_modified(|trouble| trouble.take().is_some()) {
             tracing::info!(store = self.name, "the store takes changes again");
         }
@@ -164,6 +164,14 @@ fn is_refusal(error: &etcd_client::Error) -> bool {
         status.code(),
         InvalidArgument | NotFound | OutOfRange | PermissionDenied | ResourceExhausted | Unauthenticated
     )
+}
+
+/// Whether a refusal is about the cluster or our credentials, and not about one request.
+fn concerns_all_requests(error: &etcd_client::Error) -> bool {
+    let etcd_client::Error::GRpcStatus(status) = error else { return false };
+    // With authentication on, etcd reports a client without credentials as an invalid argument.
+    matches!(status.code(), Code::PermissionDenied | Code::ResourceExhausted | Code::Unauthenticated)
+        || status.message().contains("user name is empty")
 }
 
 pub(crate) fn is_lease_missing(error: &etcd_client::Error) -> bool {

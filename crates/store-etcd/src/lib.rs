@@ -11,7 +11,8 @@ use std::{sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use cetcd_store::{
-    Entry, Error, LeaseId, Range, Result, Selection, Store, Trouble, Txn, TxnOutcome, Watch, check_ttl, prefix_end,
+    Compare, Entry, Error, LeaseId, Range, Result, Selection, Store, Trouble, Txn, TxnOutcome, Watch, check_ttl,
+    prefix_end,
 };
 use etcd_client::{GetOptions, KeyValue};
 
@@ -44,6 +45,13 @@ impl EtcdStore {
     /// Why the last request got no answer, or why changes are refused; `None` while all is well.
     pub fn trouble(&self) -> tokio::sync::watch::Receiver<Option<Trouble>> {
         self.0.trouble()
+    }
+
+    /// Finds out whether etcd would accept a change, without making one, and updates [`trouble`](Self::trouble).
+    pub async fn probe(&self) -> Result<()> {
+        // etcd checks permissions and its quota before it evaluates the condition, which never holds.
+        const KEY: &str = "control/probe";
+        self.commit(Txn::new().when(Compare::present(KEY)).when(Compare::absent(KEY)).put(KEY, "")).await.map(drop)
     }
 
     /// Drops the history before `revision`, which would fill the cluster's quota.

@@ -73,6 +73,9 @@ fn condition(compare: &Compare) -> Condition {
         Compare::Absent { .. } => Condition::version(key, CompareOp::Equal, 0),
         Compare::Present { .. } => Condition::version(key, CompareOp::Greater, 0),
         Compare::ModRevision { revision, .. } => Condition::mod_revision(key, CompareOp::Equal, revision.cast_signed()),
+        Compare::ModifiedSince { revision, .. } => {
+            Condition::mod_revision(key, CompareOp::Greater, revision.cast_signed() - 1)
+        }
         Compare::CreateRevision { revision, .. } => {
             Condition::create_revision(key, CompareOp::Equal, revision.cast_signed())
         }

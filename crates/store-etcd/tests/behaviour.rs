@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 use std::{
+    path::{Path, PathBuf},
     process::Stdio,
     sync::{
         Arc,
@@ -13,7 +14,10 @@ use std::{
 use cetcd_etcd::{Installer, versions};
 use cetcd_store::{
     Compare, Store, Txn,
-    suite::{Fixture, HISTORY},
+    guard::Guarded,
+    seal::{MasterKey, Sealer},
+    state,
+    suite::{Disk, Fixture, HISTORY},
 };
 use cetcd_store_etcd::{EtcdStore, Options};
 use tokio::{
@@ -27,12 +31,13 @@ struct Etcd {
     store: EtcdStore,
     /// From now on what etcd sends through the first of the store's two addresses is lost.
     loses_answers: Arc<AtomicBool>,
-    _process: Child,
-    _dir: tempfile::TempDir,
+    program: PathBuf,
+    process: Child,
+    dir: tempfile::TempDir,
 }
 
 /// An address that leads to a socket: etcd needs no port that another test could take meanwhile.
-async fn relay(socket: std::path::PathBuf, loses_answers: Arc<AtomicBool>) -> String {
+async fn relay(socket: PathBuf, loses_answers: Arc<AtomicBool>) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
@@ -59,28 +64,32 @@ async fn etcd() -> Option<Etcd> {
     let versions = versions::Versions::new(versions::Options::new(versions::default_versions_dir()?));
     let binaries = versions.binaries(versions.installed().first()?)?;
     let dir = tempfile::tempdir().unwrap();
-    let process = Command::new(binaries.etcd)
+    let process = start(&binaries.etcd, dir.path());
+    let (socket, loses_answers) = (dir.path().join("client:0"), Arc::default());
+    let endpoints = vec![relay(socket.clone(), Arc::clone(&loses_answers)).await, relay(socket, Arc::default()).await];
+    let options = Options { endpoints, ..Options::default() };
+    // Another client waits for the start, so that the test's own begins at the first address.
+    wait_until_started(&EtcdStore::open(&options).await.unwrap()).await;
+    Some(Etcd { store: EtcdStore::open(&options).await.unwrap(), loses_answers, program: binaries.etcd, process, dir })
+}
+
+fn start(program: &Path, dir: &Path) -> Child {
+    Command::new(program)
         .args([
             "--listen-client-urls=unix://client:0",
             "--advertise-client-urls=unix://client:0",
             "--listen-peer-urls=unix://peer:0",
         ])
         .args(["--heartbeat-interval=10", "--election-timeout=100", "--unsafe-no-fsync"])
-        .current_dir(&dir)
+        .current_dir(dir)
         .stderr(Stdio::null())
         .kill_on_drop(true)
         .spawn()
-        .unwrap();
-    let (socket, loses_answers) = (dir.path().join("client:0"), Arc::default());
-    let endpoints = vec![relay(socket.clone(), Arc::clone(&loses_answers)).await, relay(socket, Arc::default()).await];
-    let options = Options { endpoints, ..Options::default() };
-    // Another client waits for the start, so that the test's own begins at the first address.
-    let waiting = EtcdStore::open(&options).await.unwrap();
-    cetcd_store::retry(10, || async { Ok::<_, ()>(waiting.revision().await.ok()) })
-        .await
         .unwrap()
-        .expect("etcd starts");
-    Some(Etcd { store: EtcdStore::open(&options).await.unwrap(), loses_answers, _process: process, _dir: dir })
+}
+
+async fn wait_until_started(store: &EtcdStore) {
+    cetcd_store::retry(10, || async { Ok::<_, ()>(store.revision().await.ok()) }).await.unwrap().expect("etcd starts");
 }
 
 #[async_trait::async_trait]
@@ -125,3 +134,50 @@ async fn a_failed_transaction_whose_answer_is_lost_stays_failed() {
     etcd.loses_answers.store(true, Ordering::Relaxed);
     assert!(!create().await.unwrap().succeeded);
 }
+
+/// One etcd, and the data directory of a service that uses it.
+struct Served {
+    etcd: tokio::sync::Mutex<Etcd>,
+    dir: tempfile::TempDir,
+}
+
+impl Served {
+    async fn new() -> Option<Self> {
+        let etcd = etcd().await?;
+        state::seal(&etcd.store, &Sealer::new(&MasterKey::from_bytes([1; 32]))).await.unwrap();
+        Some(Self { etcd: etcd.into(), dir: tempfile::tempdir().unwrap() })
+    }
+
+    /// Restarts etcd, and runs a shell command in its folder while it is down.
+    async fn restart(&self, command: &str) {
+        let mut etcd = self.etcd.lock().await;
+        etcd.process.start_kill().unwrap();
+        etcd.process.wait().await.unwrap();
+        let command = format!("rm -f client:0 peer:0 && {command}");
+        assert!(Command::new("sh").args(["-c", &command]).current_dir(&etcd.dir).status().await.unwrap().success());
+        etcd.process = start(&etcd.program, etcd.dir.path());
+        wait_until_started(&etcd.store).await;
+    }
+}
+
+#[async_trait::async_trait]
+impl Disk for Served {
+    async fn serve(&self) -> cetcd_store::Result<Arc<dyn Store>> {
+        let store = self.etcd.lock().await.store();
+        Ok(Arc::new(Guarded::open(store, &self.dir.path().join("store.json")).await?))
+    }
+
+    async fn save(&self) {
+        self.restart("cp -R default.etcd saved").await;
+    }
+
+    async fn roll_back(&self) {
+        self.restart("rm -r default.etcd && mv saved default.etcd").await;
+    }
+
+    async fn wipe(&self) {
+        self.restart("rm -r default.etcd").await;
+    }
+}
+
+cetcd_store::guard_suite!(Served::new);

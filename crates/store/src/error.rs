@@ -60,6 +60,9 @@ pub enum Error {
     /// The store is in the middle of a migration, was left by one, or is not fit for one.
     #[error("{0}")]
     Migration(String),
+    /// The store is not the one that this service has used, or has lost changes. Nothing was changed.
+    #[error(transparent)]
+    Lost(crate::guard::Loss),
     /// The store was closed.
     #[error("the store is closed")]
     Closed,
@@ -181,7 +184,7 @@ impl Error {
 
     /// Whether the store takes no changes at present.
     pub fn is_refusal_of_changes(&self) -> bool {
-        matches!(self, Error::Busy | Error::Unwritable { .. } | Error::NotLeader)
+        matches!(self, Error::Busy | Error::Unwritable { .. } | Error::NotLeader | Error::Lost(_))
     }
 
     /// All of it on one line: what failed, and each cause beneath.
@@ -197,6 +200,16 @@ impl Error {
             cause = error.source();
         }
         text
+    }
+
+    /// Turns the errors of `SQLite` that mean a truncated or overwritten file into [`Error::Damaged`].
+    pub(crate) fn or_damaged(self, path: &std::path::Path) -> Self {
+        use rusqlite::ErrorCode::{DatabaseCorrupt, NotADatabase};
+        let Self::Backend { source, .. } = &self else { return self };
+        match source.downcast_ref::<rusqlite::Error>().and_then(rusqlite::Error::sqlite_error_code) {
+            Some(DatabaseCorrupt | NotADatabase) => Self::Damaged { path: path.to_owned(), reason: source.to_string() },
+            _ => self,
+        }
     }
 
     /// A database error, told apart by what the caller can do about it.

@@ -15,6 +15,7 @@
 //! - Both backends decide a transaction's effect by the same pure code (`effect`), and one
 //!   behaviour suite (`suite`) runs on both.
 //! - [`state`] opens the store and the key in a data directory, and refuses what lost either.
+//! - [`guard`] does the same for a store in etcd, and [`generation`] for the copies in backup storage.
 //! - [`seal`] keeps secrets encrypted at rest: values that hold secrets are sealed before they are
 //!   put, under a key that is not in the store.
 
@@ -24,6 +25,8 @@ mod effect;
 pub mod election;
 mod error;
 pub mod events;
+pub mod generation;
+pub mod guard;
 pub mod issued;
 pub mod memory;
 pub mod metrics_proxy;
@@ -155,5 +158,8 @@ impl<S: Store + ?Sized> Store for Arc<S> {
     }
     async fn revoke(&self, id: LeaseId) -> Result<()> {
         (**self).revoke(id).await
+    }
+    async fn revision(&self) -> Result<u64> {
+        (**self).revision().await
     }
 }

@@ -3,11 +3,11 @@
 
 use jiff::Timestamp;
 
-use crate::{Compare, Error, Op, Result, Store, Txn, election::LEADER, records, state::identity};
+use crate::{Compare, Entry, Error, Op, Result, Store, Txn, election::LEADER, guard, records, state::identity};
 
 /// There in a store that must not be served; its value says why.
 pub(crate) const UNSETTLED: &str = "control/migration";
-const INCARNATION: &str = "control/incarnation";
+pub(crate) const INCARNATION: &str = "control/incarnation";
 
 const MOVED: &str = "the records of this store were moved to another one";
 const INCOMPLETE: &str = "a migration into this store was not finished";
@@ -17,18 +17,29 @@ pub async fn incarnation(store: &dyn Store) -> Result<u64> {
     Ok(records::get(store, INCARNATION).await?.map_or(0, |record| record.value))
 }
 
-/// Makes every later epoch greater than all before. A copy does not know how often that was done since it was made: so the
-/// time is taken where it is greater.
-pub async fn reincarnate(store: &dyn Store, now: Timestamp) -> Result<()> {
-    let next = (incarnation(store).await? + 1).max(now.as_second().try_into().unwrap_or_default());
-    store.txn(Txn::new().put(INCARNATION, records::encode(&next))).await.map(drop)
+/// Begins a new incarnation, which makes every later epoch greater than all before. A copy does not know how often that was
+/// done since it was made, so the time is used if it is greater.
+pub(crate) fn incarnation_after(earlier: u64, now: Timestamp) -> Op {
+    let next = earlier.saturating_add(1).max(now.as_second().try_into().unwrap_or_default());
+    Op::put(INCARNATION, records::encode(&next))
 }
 
-/// Refuses a store that a migration has left, or has not filled yet.
+/// Refuses a store that a migration has left or not yet filled, or whose key is being rotated.
 pub async fn require_settled(store: &dyn Store) -> Result<()> {
-    let Some(why) = store.get(UNSETTLED).await? else { return Ok(()) };
-    let why = String::from_utf8_lossy(&why.value);
-    Err(Error::Migration(format!("{why}: serve the other store, or run `cetcd store migrate` again")))
+    store.get(UNSETTLED).await?.map_or(Ok(()), |why| Err(unsettled(&why)))
+}
+
+/// The error for a store that has the key [`UNSETTLED`].
+pub(crate) fn unsettled(why: &Entry) -> Error {
+    Error::Migration(match String::from_utf8_lossy(&why.value).as_ref() {
+        why @ (MOVED | INCOMPLETE) => format!("{why}: serve the other store, or run `cetcd store migrate` again"),
+        why => why.to_owned(),
+    })
+}
+
+/// The error for a store that must not be in use, and is.
+pub(crate) fn has_leader() -> Error {
+    Error::Migration("a control plane leads in this store: stop every `cetcd serve` first".to_owned())
 }
 
 /// Puts the records of one revision of `from` into `to`, without what has a lease. Answers how many they are.
@@ -63,14 +74,14 @@ pub async fn migrate(from: &dyn Store, to: &dyn Store, now: Timestamp) -> Result
     }
     to.txn(Txn::new().put(UNSETTLED, INCOMPLETE)).await?;
     if !from.txn(Txn::new().when(Compare::absent(LEADER)).put(UNSETTLED, MOVED)).await?.succeeded {
-        return Err(Error::Migration("a control plane leads in this store: stop every `cetcd serve` first".to_owned()));
+        return Err(has_leader());
     }
     let former = present.into_iter().filter(|entry| entry.key != UNSETTLED);
     for txn in Txn::batches(former.map(|entry| Op::delete(entry.key))) {
         to.txn(txn).await?;
     }
     let count = copy(from, to).await?;
-    reincarnate(to, now).await?;
-    to.txn(Txn::new().delete(UNSETTLED)).await?;
+    let settle = Txn::new().then(incarnation_after(incarnation(to).await?, now)).delete(UNSETTLED);
+    to.txn(guard::marked(to, settle).await?).await?;
     Ok(count)
 }

@@ -49,6 +49,20 @@ impl MasterKey {
         }
     }
 
+    /// The key in a file that the operator provides. Its mode is not checked, since a group can read a mounted Secret.
+    pub fn load_given(path: impl AsRef<Path>) -> Result<Self> {
+        let path = path.as_ref();
+        let mut bytes = Zeroizing::new(Vec::new());
+        let read = File::open(path).and_then(|file| file.take(KEY_BYTES as u64 + 1).read_to_end(&mut bytes));
+        read.map_err(|source| file_error("read the master key", path, source))?;
+        bytes.as_slice().try_into().map(Self::from_bytes).map_err(|_| Error::KeyFile {
+            path: path.to_owned(),
+            reason: format!(
+                "it must have exactly {KEY_BYTES} bytes, as `head -c {KEY_BYTES} /dev/urandom` writes them"
+            ),
+        })
+    }
+
     /// The key in the file at `path`, which must be there.
     pub fn load_present(path: impl AsRef<Path>) -> Result<Self> {
         let path = path.as_ref();
@@ -133,7 +147,7 @@ fn folder_of(path: &Path) -> &Path {
     }
 }
 
-fn flush_folder(path: &Path) -> Result<()> {
+pub(crate) fn flush_folder(path: &Path) -> Result<()> {
     let folder = folder_of(path);
     File::open(folder).and_then(|folder| folder.sync_all()).map_err(|source| file_error("flush", folder, source))
 }
@@ -163,6 +177,18 @@ impl Sealer {
     pub fn seal(&self, context: &str, plain: &[u8]) -> Vec<u8> {
         let mut nonce = [0; NONCE_BYTES];
         rand::rng().fill_bytes(&mut nonce);
+        self.seal_with(nonce, context, plain)
+    }
+
+    /// Moves a value from the key of `old` to this one and keeps its nonce. That is safe once for each value, since the key
+    /// differs.
+    pub(crate) fn reseal_with_same_nonce(&self, old: &Self, context: &str, sealed: &[u8]) -> Result<Vec<u8>> {
+        let plain = old.open(context, sealed)?;
+        let nonce = sealed.get(1..=NONCE_BYTES).and_then(|nonce| nonce.try_into().ok()).ok_or(Error::NotAuthentic)?;
+        Ok(self.seal_with(nonce, context, &plain))
+    }
+
+    fn seal_with(&self, nonce: [u8; NONCE_BYTES], context: &str, plain: &[u8]) -> Vec<u8> {
         let associated = associated_data(context);
         let ciphertext = self
             .0

@@ -9,11 +9,12 @@
 //! A store is made only where there never was one. Whatever is left of an earlier one (its key, its mark, the first
 //! credentials, members) makes an empty or missing store a loss, which is refused and changes nothing: an empty store would
 //! orphan the members, and give the API away to the next caller. A store opens only with its own key, which a sealed
-//! [canary](seals) proves.
+//! canary proves.
 
 mod leftovers;
 pub mod recover;
-mod seals;
+pub mod rotate;
+pub(crate) mod seals;
 
 pub use seals::{has_canary_of, identity, is_sealed, seal};
 

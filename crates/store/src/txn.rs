@@ -4,7 +4,7 @@ use std::fmt;
 
 use bytes::Bytes;
 
-use crate::{Entry, Error, Event, EventKind, LeaseId, Result};
+use crate::{Entry, Error, Event, EventKind, LeaseId, Result, guard::is_guard_key};
 
 /// The longest key, in bytes.
 pub const MAX_KEY_BYTES: usize = 1024;
@@ -28,6 +28,13 @@ pub enum Compare {
     },
     /// The key was last put at this revision.
     ModRevision {
+        /// The key.
+        key: String,
+        /// The revision.
+        revision: u64,
+    },
+    /// The key was last put at this revision or later.
+    ModifiedSince {
         /// The key.
         key: String,
         /// The revision.
@@ -72,6 +79,11 @@ impl Compare {
         Self::ModRevision { key: key.into(), revision }
     }
 
+    /// The key was last put at `revision` or later (0: always true).
+    pub fn modified_since(key: impl Into<String>, revision: u64) -> Self {
+        Self::ModifiedSince { key: key.into(), revision }
+    }
+
     /// The key was created at `revision` (0: it does not exist).
     pub fn create_revision(key: impl Into<String>, revision: u64) -> Self {
         Self::CreateRevision { key: key.into(), revision }
@@ -93,6 +105,7 @@ impl Compare {
             Self::Absent { key }
             | Self::Present { key }
             | Self::ModRevision { key, .. }
+            | Self::ModifiedSince { key, .. }
             | Self::CreateRevision { key, .. }
             | Self::Version { key, .. }
             | Self::Value { key, .. } => key,
@@ -105,6 +118,7 @@ impl Compare {
             Self::Absent { .. } => entry.is_none(),
             Self::Present { .. } => entry.is_some(),
             Self::ModRevision { revision, .. } => entry.map_or(0, |entry| entry.mod_revision) == *revision,
+            Self::ModifiedSince { revision, .. } => entry.map_or(0, |entry| entry.mod_revision) >= *revision,
             Self::CreateRevision { revision, .. } => entry.map_or(0, |entry| entry.create_revision) == *revision,
             Self::Version { version, .. } => entry.map_or(0, |entry| entry.version) == *version,
             Self::Value { value, .. } => entry.is_some_and(|entry| entry.value == *value),
@@ -240,9 +254,11 @@ impl Txn {
         let within = |what: &str, size, limit| {
             if size > limit { Err(Error::TooLarge { what: what.to_owned(), size, limit }) } else { Ok(()) }
         };
-        within("the number of a transaction's conditions", self.compare.len(), MAX_TXN_ITEMS)?;
-        within("the number of a transaction's changes", self.then.len(), MAX_TXN_ITEMS)?;
-        within("the size of a transaction's values in bytes", self.then.iter().map(Op::bytes).sum(), MAX_VALUE_BYTES)?;
+        let conditions = self.compare.iter().filter(|compare| !is_guard_key(compare.key()));
+        let changes = || self.then.iter().filter(|op| !matches!(op, Op::Put { key, .. } if is_guard_key(key)));
+        within("the number of a transaction's conditions", conditions.count(), MAX_TXN_ITEMS)?;
+        within("the number of a transaction's changes", changes().count(), MAX_TXN_ITEMS)?;
+        within("the size of a transaction's values in bytes", changes().map(Op::bytes).sum(), MAX_VALUE_BYTES)?;
         self.compare.iter().try_for_each(|compare| check_key(compare.key()))?;
         self.then.iter().try_for_each(|op| match op {
             Op::Put { key, .. } if self.then.iter().filter(|other| other.touches(key)).count() > 1 => {

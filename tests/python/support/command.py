@@ -33,3 +33,11 @@ def cetcd(server, *arguments, code=0, stdin="", **environment):
     if code:
         return done.stderr
     return json.loads(done.stdout) if "json" in arguments else done.stdout
+
+
+def output_of(server, *arguments, code=0, **environment):
+    """Runs the command and returns its stdout and stderr together."""
+    done = subprocess.run([str(BINARY), *arguments], stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True, timeout=120, check=False,
+                          cwd=server.home, input="", env=environment_of(server, **environment))
+    assert done.returncode == code, f"cetcd {' '.join(arguments)} exited with {done.returncode}: {done.stdout}"
+    return done.stdout

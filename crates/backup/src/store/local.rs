@@ -104,7 +104,8 @@ impl ObjectStore for LocalStore {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
-        let (root, folder) = (self.root.clone(), self.path(prefix.trim_end_matches('/'))?);
+        let root = self.root.clone();
+        let folder = if prefix.is_empty() { root.clone() } else { self.path(prefix.trim_end_matches('/'))? };
         let doing = format!("list {}", folder.display());
         let listed = blocking(doing.clone(), move || {
             let mut found = Vec::new();

@@ -35,7 +35,7 @@ pub trait ObjectStore: Send + Sync + 'static {
     /// What is known of an object. [`Error::NotFound`] where there is none.
     async fn stat(&self, name: &str) -> Result<ObjectInfo>;
 
-    /// The objects whose names begin with `prefix`, which ends in a slash, by rising name.
+    /// The objects whose names begin with `prefix`, which is empty or ends in a slash, by rising name.
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>>;
 
     /// Removes an object. One that is not there is removed already.

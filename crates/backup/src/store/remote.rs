@@ -143,7 +143,7 @@ impl ObjectStore for RemoteStore {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
-        let folder = format!("{}/", checked(prefix.trim_end_matches('/'))?);
+        let folder = format!("{}/", if prefix.is_empty() { prefix } else { checked(prefix.trim_end_matches('/'))? });
         let doing = format!("list {folder}");
         let explain = |error: opendal::Error| refused(&doing, &error);
         let mut entries = self.operator.lister_with(&folder).recursive(true).await.map_err(explain)?;

@@ -1,21 +1,23 @@
 //! One of several control planes: it campaigns, leads for a term, and campaigns again.
 
-use std::{path::PathBuf, sync::Arc, time::Duration};
+use std::{sync::Arc, time::Duration};
 
 use anyhow::Result;
-use cetcd_backup::ObjectStore;
 use cetcd_core::network::RuntimeKind;
 use cetcd_store::{
     Error, Store,
     election::{Candidate, TTL},
     view::View,
 };
-use cetcd_store_etcd::EtcdStore;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::{Base, leader::Leader};
-use crate::{copies, settings::Settings, state::shared};
+use crate::{
+    copies::Copies,
+    settings::Settings,
+    state::shared::{self, Shared},
+};
 
 /// Between two campaigns, and between two renewals.
 const EVERY: Duration = Duration::from_millis(250);
@@ -48,29 +50,29 @@ pub(super) async fn may_lead(base: &Base) -> Result<bool> {
 pub(super) struct Election {
     pub candidate: Arc<Candidate>,
     pub may_lead: bool,
-    pub store: EtcdStore,
-    pub dir: PathBuf,
-    /// Where the leader keeps copies of the store.
-    pub storage: Arc<dyn ObjectStore>,
+    pub store: Shared,
+    pub copies: Arc<Copies>,
 }
 
 impl Election {
     /// Until `stop`, which it cancels itself where the store was migrated away.
     pub async fn run(self, leader: Leader, stop: CancellationToken) {
-        // One that never leads asks too: its readiness follows the store's answers.
+        // One that never leads asks too, so that it notices a migration.
         let campaign = || async {
-            if self.may_lead { self.candidate.campaign().await } else { self.store.revision().await.map(|_| None) }
+            if self.may_lead { self.candidate.campaign().await } else { self.candidate.revision().await.map(|_| None) }
         };
         while let Some(outcome) = stop.run_until_cancelled(campaign()).await {
             match outcome {
                 Ok(Some(epoch)) => {
                     tracing::info!(%epoch, "this control plane leads");
                     let end = stop.child_token();
-                    let copy = copies::of_shared(&self.store, &self.dir, self.storage.as_ref());
+                    let upkeep = async {
+                        tokio::join!(self.copies.follow_store(), self.store.keep_compacting(self.candidate.as_ref()))
+                    };
                     tokio::join!(
                         leader.lead(&end),
                         end.run_until_cancelled(self.renew(&end)),
-                        end.run_until_cancelled(copy)
+                        end.run_until_cancelled(upkeep)
                     );
                     tracing::info!(%epoch, "this control plane leads no longer");
                     // Where that fails, the lease ends by itself.

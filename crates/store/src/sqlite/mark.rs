@@ -12,10 +12,11 @@ use std::path::{Path, PathBuf};
 use crate::{Error, Result};
 
 /// The store reached this revision in this incarnation, at least.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct Reached {
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Reached {
     /// Raised by every restore: revisions fall back then.
     pub incarnation: u64,
+    /// The revision within that incarnation.
     pub revision: u64,
 }
 
@@ -47,7 +48,7 @@ fn parse(text: &[u8]) -> Option<Reached> {
 }
 
 /// The open file. One that cannot be written costs nothing but the protection that it gives.
-pub(super) struct Mark {
+pub(crate) struct Mark {
     path: PathBuf,
     file: Option<File>,
     incarnation: u64,
@@ -55,7 +56,7 @@ pub(super) struct Mark {
 
 impl Mark {
     /// Opens the mark and sets it to where the store is now.
-    pub(super) fn open(database: &Path, now: Reached) -> Self {
+    pub(crate) fn open(database: &Path, now: Reached) -> Self {
         let path = path_of(database);
         let opened = OpenOptions::new().write(true).create(true).truncate(false).mode(0o600).open(&path);
         let file = opened.map_err(|error| unwritten(&path, &error)).ok();
@@ -65,7 +66,7 @@ impl Mark {
     }
 
     /// The store has durably come to `revision`.
-    pub(super) fn reached(&mut self, revision: u64) {
+    pub(crate) fn reached(&mut self, revision: u64) {
         let Some(file) = &self.file else { return };
         let sum = self.incarnation.wrapping_add(revision);
         // Of one length always, so that it is overwritten in place and within one sector.

@@ -22,9 +22,9 @@ impl Peek {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Err("is missing")),
             Err(source) => return Err(Error::File { doing: "look at", path: path.to_owned(), source }),
         }
-        let connection = schema::open(path)?;
+        let connection = schema::open(path).map_err(|error| error.or_damaged(path))?;
         let version = schema::keep_log(&connection, true).and_then(|()| schema::version(&connection));
-        match version.map_err(|error| Error::database("read its version", error))? {
+        match version.map_err(|error| Error::database("read its version", error).or_damaged(path))? {
             0 => Ok(Err("is empty")),
             found if found > schema::VERSION => Err(schema::newer(&connection, path, found)),
             _ => Ok(Ok(Self(connection))),
@@ -37,10 +37,7 @@ impl Peek {
         match answer {
             Ok(answer) if answer == "ok" => Ok(()),
             Ok(answer) => Err(Error::Damaged { path: path.to_owned(), reason: answer }),
-            Err(error) if error.sqlite_error_code() == Some(rusqlite::ErrorCode::DatabaseCorrupt) => {
-                Err(Error::Damaged { path: path.to_owned(), reason: error.to_string() })
-            }
-            Err(error) => Err(Error::database("check", error)),
+            Err(error) => Err(Error::database("check", error).or_damaged(path)),
         }
     }
 

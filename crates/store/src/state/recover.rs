@@ -1,22 +1,28 @@
 //! Bringing a lost store back: from the newest copy that opens with a key at hand. What was there is quarantined, not deleted.
 
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
 use cetcd_core::{InstanceId, Status};
 
-use super::{KEY_FILE, STORE_FILE, seals};
-use crate::records::{self, INSTANCES};
+use super::{KEY_FILE, STORE_FILE, rotate, seals};
+use crate::records::{self, INSTANCES, KEY_PAIRS, SNAPSHOTS};
 use crate::seal::{MasterKey, Sealer};
 use crate::sqlite::SqliteStore;
 use crate::sqlite::mark::{self, Reached};
 use crate::sqlite::peek::Peek;
-use crate::{Error, Result, Store, Txn};
+use crate::{Error, Result, Selection, Store, Txn, generation, migrate};
 
 /// The newest copy of the store, within the data directory, with the key beside it. In `runtime`, since what the members
 /// have there is worth as much: that folder alone is all it takes.
 pub const COPY_DIR: &str = "runtime/recovery";
+
+/// In a copy of a store in etcd: the revision of etcd that was copied. The copy's own revisions start again from 1.
+const COPIED_REVISION: &str = "control/copied-revision";
 
 /// A store that can be brought back, and the key that opens it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -25,9 +31,23 @@ pub struct Source {
     pub store: PathBuf,
     /// The file with its master key.
     pub key: PathBuf,
-    /// How far it is.
-    pub revision: u64,
-    incarnation: u64,
+    /// The [identity](super::identity) of the store.
+    pub identity: String,
+    /// Whether it has any instance or snapshot.
+    pub is_used: bool,
+    /// How new it is among the copies of that store.
+    pub position: Position,
+    /// When the file was written.
+    pub modified: Option<SystemTime>,
+}
+
+/// Orders the copies of one store, whichever backends it has lived in. Later fields decide only if earlier ones are equal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Position {
+    /// Raised by every recovery and migration.
+    pub incarnation: u64,
+    copied_revision: u64,
+    file: Reached,
 }
 
 /// What was looked at.
@@ -49,9 +69,11 @@ pub fn stores_in(dir: &Path) -> Vec<PathBuf> {
     vec![dir.join(STORE_FILE), kept_copy(dir)]
 }
 
-/// The master key in `dir`, and the copy of it.
+/// The master key in `dir`, the copy of it, and the keys of rotations.
 pub fn keys_in(dir: &Path) -> Vec<PathBuf> {
-    vec![dir.join(KEY_FILE), dir.join(COPY_DIR).join(KEY_FILE)]
+    let own = [KEY_FILE, &format!("{COPY_DIR}/{KEY_FILE}"), rotate::NEXT_KEY_FILE, rotate::PREVIOUS_KEY_FILE];
+    let retired = fs::read_dir(dir.join(rotate::RETIRED_KEYS_DIR)).into_iter().flatten().flatten();
+    own.iter().map(|name| dir.join(name)).chain(retired.map(|entry| entry.path())).collect()
 }
 
 /// Finds out which of `stores` opens with which of `keys`. Files that are not there are passed over.
@@ -59,7 +81,7 @@ pub fn search(stores: &[PathBuf], keys: &[PathBuf]) -> Search {
     let mut found = Search::default();
     let mut sealers = Vec::new();
     for path in keys {
-        match MasterKey::load_present(path) {
+        match MasterKey::load_given(path) {
             Ok(key) => sealers.push((path, Sealer::new(&key))),
             Err(error) if is_absent(&error) => {}
             Err(error) => found.useless.push((path.clone(), error.with_causes())),
@@ -72,9 +94,21 @@ pub fn search(stores: &[PathBuf], keys: &[PathBuf]) -> Search {
             Err(reason) => found.useless.push((path.clone(), reason)),
         }
     }
-    // Stable: of two that are as far, the one that was named first.
-    found.sources.sort_by_key(|source| std::cmp::Reverse((source.incarnation, source.revision)));
+    rank(&mut found.sources);
     found
+}
+
+/// Puts the best source first. Of two that are equally new, the one that was named first stays first.
+///
+/// One key can open several stores, for example after an empty one was started by mistake. Their positions cannot be
+/// compared, so a store with instances goes before one without, and then the one that was written last.
+fn rank(sources: &mut [Source]) {
+    sources.sort_by_key(|source| Reverse(source.position));
+    let mut stores = BTreeMap::new();
+    for newest in sources.iter() {
+        stores.entry(newest.identity.clone()).or_insert((newest.is_used, newest.modified));
+    }
+    sources.sort_by_key(|source| Reverse(stores.get(&source.identity).copied()));
 }
 
 fn examine(path: &Path, sealers: &[(&PathBuf, Sealer)]) -> Result<Option<Source>, String> {
@@ -85,13 +119,37 @@ fn examine(path: &Path, sealers: &[(&PathBuf, Sealer)]) -> Result<Option<Source>
         Err(state) => return Err(format!("it {state}")),
     };
     peek.check(path).map_err(with_causes)?;
-    let Reached { incarnation, revision } = peek.now().map_err(with_causes)?;
+    if peek.get(seals::CANARY).map_err(with_causes)?.is_none()
+        && peek.entries(KEY_PAIRS).map_err(with_causes)?.is_empty()
+    {
+        return Err("it holds no records".to_owned());
+    }
+    if let Some(why) = peek.get(migrate::UNSETTLED).map_err(with_causes)? {
+        return Err(migrate::unsettled(&why).to_string());
+    }
     for (key, sealer) in sealers {
         if seals::opens(&peek, sealer).map_err(with_causes)? {
-            return Ok(Some(Source { store: path.to_owned(), key: (*key).clone(), revision, incarnation }));
+            return describe(&peek, path, key).map(Some).map_err(with_causes);
         }
     }
     Err("none of the master keys at hand opens it".to_owned())
+}
+
+fn describe(peek: &Peek, path: &Path, key: &Path) -> Result<Source> {
+    let number =
+        |key| Ok::<u64, Error>(peek.get(key)?.map(|entry| records::decode(&entry)).transpose()?.map_or(0, |r| r.value));
+    Ok(Source {
+        store: path.to_owned(),
+        key: key.to_owned(),
+        identity: seals::identity_of(peek.get(seals::CANARY)?.as_ref().map_or(&[], |canary| &canary.value)),
+        is_used: !peek.entries(INSTANCES)?.is_empty() || !peek.entries(SNAPSHOTS)?.is_empty(),
+        position: Position {
+            incarnation: number(migrate::INCARNATION)?,
+            copied_revision: number(COPIED_REVISION)?,
+            file: peek.now()?,
+        },
+        modified: fs::metadata(path).and_then(|found| found.modified()).ok(),
+    })
 }
 
 fn is_absent(error: &Error) -> bool {
@@ -99,16 +157,18 @@ fn is_absent(error: &Error) -> bool {
 }
 
 /// Puts `source` in the place of the store in `dir`, which no process uses; what was there goes to `quarantined`, a new folder.
-/// Without a source an empty store begins, under the key in `key` or a new one. Answers what was quarantined.
+/// Without a source an empty store begins, under the key in `key` or a new one. The store
+/// [takes over](generation::take_over) from the incarnations up to `replaced`. Returns the files that were quarantined.
 pub async fn put_in_place(
     dir: &Path,
     source: Option<&Source>,
     key: Option<&Path>,
+    replaced: u64,
     quarantined: &Path,
 ) -> Result<Vec<PathBuf>> {
     let (store, key_file) = (dir.join(STORE_FILE), dir.join(KEY_FILE));
     let master = match source.map(|source| source.key.as_path()).or(key) {
-        Some(path) => Some(MasterKey::load_present(path)?),
+        Some(path) => Some(MasterKey::load_given(path)?),
         None => None,
     };
     let is_same_key = source.map(|source| source.key.as_path()).or(key) == Some(key_file.as_path());
@@ -119,12 +179,11 @@ pub async fn put_in_place(
         };
         // A mark that cannot be read must not keep anybody from the way out.
         let marked = mark::read(&store).ok().flatten().map_or(0, |reached| reached.incarnation);
-        peek.copy_as(&draft, source.incarnation.max(marked) + 1)?;
+        peek.copy_as(&draft, source.position.file.incarnation.max(marked) + 1)?;
         // A try that was cut off may have left its mark, which would make this draft look older than it is.
         fs::remove_file(mark::path_of(&draft)).ok();
         let store = SqliteStore::open(&draft)?;
-        doubt_creations(&store).await?;
-        crate::migrate::reincarnate(&store, jiff::Timestamp::now()).await?;
+        keep_current(&store, replaced, jiff::Timestamp::now()).await?;
         // With the last connection the log ends too: all is in the one file that is renamed.
         store.close().await?;
         fs::remove_file(mark::path_of(&draft)).ok();
@@ -132,6 +191,8 @@ pub async fn put_in_place(
     let mut moved = Vec::new();
     let mut old = vec![mark::path_of(&store)];
     old.extend(["", "-wal", "-shm"].map(|suffix| dir.join(format!("{STORE_FILE}{suffix}"))));
+    // An unfinished rotation belongs to the store that is replaced.
+    old.push(dir.join(rotate::NEXT_KEY_FILE));
     old.extend((!is_same_key).then(|| key_file.clone()));
     for path in old {
         let Some(name) = path.file_name().filter(|_| fs::symlink_metadata(&path).is_ok()) else { continue };
@@ -140,7 +201,7 @@ pub async fn put_in_place(
         renamed.map_err(|source| Error::File { doing: "rename", path: path.clone(), source })?;
         moved.push(to);
     }
-    if let Some(master) = master.as_ref().filter(|_| !is_same_key) {
+    if let Some(master) = &master {
         master.save(&key_file)?;
     }
     if source.is_some() {
@@ -151,16 +212,27 @@ pub async fn put_in_place(
     Ok(moved)
 }
 
-/// Writes the records of any store to `file`, as a copy of an embedded one: there is one way to bring either back. `work` is an
-/// empty folder.
-pub async fn copy_of(store: &dyn Store, work: &Path, file: &Path, now: jiff::Timestamp) -> Result<()> {
-    let draft = work.join(STORE_FILE);
-    let copy = SqliteStore::open(&draft)?;
-    crate::migrate::copy(store, &copy).await?;
-    copy.close().await?;
-    let copy = Peek::open(&draft)?.map_err(|state| Error::Damaged { path: draft, reason: format!("it {state}") })?;
-    // Its revisions begin anew: the newest of such copies is known by its time.
-    copy.copy_as(file, now.as_second().unsigned_abs()).map(drop)
+/// Writes the records of any store to `file` as a copy of an embedded one, so that there is one way to bring either back.
+/// `work` is an empty folder. Returns a revision that the copy includes.
+pub async fn copy_of(store: &dyn Store, work: &Path, file: &Path) -> Result<u64> {
+    let (revision, copy) = (store.revision().await?, SqliteStore::open(work.join(STORE_FILE))?);
+    migrate::copy(store, &copy).await?;
+    copy.txn(Txn::new().put(COPIED_REVISION, records::encode(&revision))).await?;
+    copy.copy_to(file).await?;
+    copy.close().await.map(|()| revision)
+}
+
+/// Accepts a store that may be older than its clusters and its copies. It [takes over](generation::take_over) from the
+/// incarnations up to `replaced`.
+pub async fn keep_current(store: &dyn Store, replaced: u64, now: jiff::Timestamp) -> Result<()> {
+    doubt_creations(store).await?;
+    generation::take_over(store, replaced, now).await
+}
+
+/// Whether `store` has any instance or snapshot.
+pub async fn is_used(store: &dyn Store) -> Result<bool> {
+    static KEYS: [Selection; 2] = [Selection::Keys(INSTANCES), Selection::Keys(SNAPSHOTS)];
+    Ok(!store.select(&KEYS).await?.entries.is_empty())
 }
 
 /// Records in a store that is put back as an older copy what it cannot know: whether a cluster has formed since whose

@@ -4,13 +4,14 @@
 use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::Deserialize;
 
+use crate::guard::Loss;
 use crate::records::{KEY_PAIRS, SECRETS};
 use crate::seal::Sealer;
 use crate::sqlite::peek::Peek;
-use crate::{Compare, Entry, Result, Store, Txn};
+use crate::{Compare, Entry, Error, Result, Store, Txn};
 
 /// Key of the canary.
-const CANARY: &str = "seal/canary";
+pub(crate) const CANARY: &str = "seal/canary";
 const TEXT: &[u8] = b"cetcd";
 
 /// Prefixes of records that are sealed as a whole.
@@ -64,11 +65,20 @@ pub async fn seal(store: &dyn Store, sealer: &Sealer) -> Result<()> {
     }
 }
 
-/// What a store is told apart by, from other services' too; copies of it have the same.
+/// The name that distinguishes a store from those of other services. Its copies have the same, and key rotation keeps it.
 pub async fn identity(store: &dyn Store) -> Result<String> {
-    let canary = store.get(CANARY).await?;
-    let bytes = canary.as_ref().map(|canary| canary.value.iter().skip(1).take(8)).into_iter().flatten();
-    Ok(bytes.fold(String::from("store-"), |name, byte| format!("{name}{byte:02x}")))
+    Ok(identity_of(store.get(CANARY).await?.as_ref().map_or(&[], |canary| &canary.value)))
+}
+
+/// The identity is the start of the canary's nonce.
+pub(crate) fn identity_of(canary: &[u8]) -> String {
+    canary.iter().skip(1).take(8).fold(String::from("store-"), |name, byte| format!("{name}{byte:02x}"))
+}
+
+/// The store's canary under a new key, with the same identity.
+pub(super) async fn canary_for(store: &dyn Store, old: &Sealer, new: &Sealer) -> Result<Vec<u8>> {
+    let canary = store.get(CANARY).await?.ok_or(Error::Lost(Loss::Emptied))?;
+    new.reseal_with_same_nonce(old, CANARY, &canary.value)
 }
 
 fn opens_entry(sealer: &Sealer, entry: &Entry) -> bool {

@@ -4,6 +4,7 @@
 //! The functions' names are their documentation.
 #![allow(clippy::unwrap_used, missing_docs)]
 
+mod guards;
 mod leases;
 mod transactions;
 mod watches;
@@ -11,6 +12,7 @@ mod watches;
 use std::sync::Arc;
 use std::time::Duration;
 
+pub use self::guards::*;
 pub use self::leases::*;
 pub use self::transactions::*;
 pub use self::watches::*;
@@ -69,6 +71,10 @@ macro_rules! behaviour_suite {
             an_unknown_lease_is_refused_and_nothing_changes,
             an_impossible_time_to_live_is_refused,
             invalid_keys_and_values_are_refused,
+            a_replica_writes_nothing_into_a_store_that_was_migrated_away,
+            a_watch_does_not_report_a_wipe_as_deletions,
+            the_guard_leaves_room_for_the_largest_transaction,
+            a_rotated_store_keeps_its_identity_and_refuses_the_old_key,
         );
     };
     (@tests $fixture:expr; $($name:ident),+ $(,)?) => {

@@ -3,6 +3,7 @@
 mod behaviour;
 mod crash;
 mod replicas;
+mod rotation;
 mod same_answers;
 mod seal;
 mod sqlite;

@@ -8,6 +8,8 @@ use cetcd_core::{EtcdVersion, Instance, InstanceId, Status};
 use jiff::Timestamp;
 use tempfile::TempDir;
 
+use crate::memory::MemoryStore;
+use crate::migrate::migrate;
 use crate::seal::{MasterKey, Sealer};
 use crate::sqlite::{Options, SqliteStore};
 use crate::state::{KEY_FILE, STORE_FILE, State, recover};
@@ -192,7 +194,7 @@ async fn the_newest_copy_that_opens_takes_the_place_of_a_lost_store() {
     let found = recover::search(&stores, &recover::keys_in(dir));
     let from: Vec<PathBuf> = found.sources.iter().map(|source| source.store.clone()).collect();
     assert_eq!(from, [recover::kept_copy(dir), dir.join("old")]);
-    let moved = recover::put_in_place(dir, found.sources.first(), None, &dir.join("aside")).await.unwrap();
+    let moved = recover::put_in_place(dir, found.sources.first(), None, 0, &dir.join("aside")).await.unwrap();
     assert_eq!(moved, [dir.join("aside/cetcd.db-mark")]);
     let state = State::open(dir).await.unwrap();
     assert_eq!(state.store.get("k").await.unwrap().unwrap().value, "2");
@@ -200,7 +202,7 @@ async fn the_newest_copy_that_opens_takes_the_place_of_a_lost_store() {
 
     // An older one is taken where it is asked for, and is no loss afterwards.
     let found = recover::search(&[dir.join("old")], &recover::keys_in(dir));
-    recover::put_in_place(dir, found.sources.first(), None, &dir.join("aside2")).await.unwrap();
+    recover::put_in_place(dir, found.sources.first(), None, 0, &dir.join("aside2")).await.unwrap();
     let state = State::open(dir).await.unwrap();
     assert_eq!(state.store.get("k").await.unwrap().unwrap().value, "1");
 }
@@ -250,7 +252,7 @@ async fn an_older_copy_does_not_know_whether_a_creation_in_it_was_finished() {
     fs::remove_file(dir.join(STORE_FILE)).unwrap();
 
     let found = recover::search(&recover::stores_in(dir), &recover::keys_in(dir));
-    recover::put_in_place(dir, found.sources.first(), None, &dir.join("aside")).await.unwrap();
+    recover::put_in_place(dir, found.sources.first(), None, 0, &dir.join("aside")).await.unwrap();
     let left: Vec<_> = fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name()).collect();
     assert!(!left.iter().any(|name| name.to_string_lossy().contains("recovered")), "{left:?}");
     let state = State::open(dir).await.unwrap();
@@ -261,4 +263,37 @@ async fn an_older_copy_does_not_know_whether_a_creation_in_it_was_finished() {
         known.push(status.unwrap().value.may_have_formed);
     }
     assert_eq!(known, [true, false, true]);
+}
+
+#[tokio::test]
+async fn a_truncated_or_overwritten_database_is_reported_as_damaged() {
+    let folder = used("1").await;
+    let path = folder.path().join(STORE_FILE);
+    let whole = fs::read(&path).unwrap();
+    for bytes in [&whole[..50], &whole[..4096], &whole[..whole.len() / 2], &vec![7; whole.len()]] {
+        fs::write(&path, bytes).unwrap();
+        let error = refused(folder.path()).await;
+        assert!(matches!(error, Error::Damaged { .. }), "{} bytes: {error}", bytes.len());
+    }
+}
+
+#[tokio::test]
+async fn a_copy_from_before_a_migration_is_older_than_any_after_it() {
+    let (folder, work) = (used("etcd").await, tempfile::tempdir().unwrap());
+    let (dir, etcd, sqlite) =
+        (folder.path(), MemoryStore::default(), SqliteStore::open(folder.path().join(STORE_FILE)).unwrap());
+    migrate(&sqlite, &etcd, Timestamp::UNIX_EPOCH).await.unwrap();
+    for _ in 0..50 {
+        etcd.txn(Txn::new().put("k", "etcd")).await.unwrap();
+    }
+    recover::copy_of(&etcd, work.path(), &dir.join("of-etcd")).await.unwrap();
+    migrate(&etcd, &sqlite, Timestamp::UNIX_EPOCH).await.unwrap();
+    sqlite.copy_to(dir.join("of-sqlite")).await.unwrap();
+    let found = recover::search(&[dir.join("of-etcd"), dir.join("of-sqlite")], &recover::keys_in(dir));
+    assert_eq!(found.sources[0].store, dir.join("of-sqlite"));
+}
+
+#[test]
+fn the_bundled_sqlite_has_the_fix_for_the_wal_reset_bug() {
+    assert!(rusqlite::version_number() >= 3_051_003, "{}", rusqlite::version());
 }

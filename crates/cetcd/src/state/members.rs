@@ -1,0 +1,26 @@
+//! Which members have a folder in a data directory.
+
+use std::path::Path;
+
+use cetcd_core::InstanceId;
+
+/// The instances that have at least one member in `dir`.
+pub fn instances_in(dir: &Path) -> Vec<InstanceId> {
+    let ids = names(&dir.join("runtime/members")).into_iter().filter_map(|name| InstanceId::parse(&name));
+    ids.filter(|id| !ordinals_in(dir, id).is_empty()).collect()
+}
+
+/// The members of one instance in `dir`, in ascending order.
+pub fn ordinals_in(dir: &Path, id: &InstanceId) -> Vec<u32> {
+    let found = names(&dir.join("runtime/members").join(id.as_str()));
+    let mut ordinals: Vec<u32> = found.iter().filter_map(|name| name.parse().ok()).collect();
+    ordinals.sort_unstable();
+    ordinals
+}
+
+fn names(path: &Path) -> Vec<String> {
+    let entries = std::fs::read_dir(path).into_iter().flatten().flatten();
+    let mut names: Vec<String> = entries.filter_map(|entry| entry.file_name().into_string().ok()).collect();
+    names.sort();
+    names
+}

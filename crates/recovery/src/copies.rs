@@ -1,0 +1,171 @@
+//! Copies of the store in backup storage. No copy is ever overwritten, and a store that is behind its newest copy adds none.
+
+use std::{cmp::Reverse, collections::BTreeSet, sync::Arc};
+
+use cetcd_backup::{ObjectStore, store::ObjectInfo};
+use cetcd_store::{
+    Store,
+    generation::{Generation, Ledger, Standing},
+};
+use jiff::Timestamp;
+
+use crate::{Error, PREFIX, Result, Sealed};
+
+/// The newest copies are always kept, in case one is damaged.
+const KEPT_NEWEST: usize = 3;
+/// Beyond those, the last copy of an hour is kept for this many hours that have one.
+const KEPT_HOURS: usize = 24;
+
+/// One copy in storage.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredCopy {
+    /// The object's name.
+    pub name: String,
+    /// The [identity](cetcd_store::state::identity) of the store.
+    pub identity: String,
+    /// `None` for a copy of an earlier release, which is named by its hour.
+    pub generation: Option<Generation>,
+    /// When it was written, by the storage's clock.
+    pub modified_at: Timestamp,
+}
+
+impl StoredCopy {
+    fn parse(object: ObjectInfo) -> Option<Self> {
+        let (identity, rest) = object.name.strip_prefix(PREFIX)?.split_once('/')?;
+        let generation = Generation::parse(rest);
+        let is_hour =
+            rest.len() == "20060102T15".len() && rest.bytes().all(|byte| byte.is_ascii_digit() || byte == b'T');
+        (identity.starts_with("store-") && (generation.is_some() || is_hour)).then(|| Self {
+            identity: identity.to_owned(),
+            generation,
+            modified_at: object.modified_at,
+            name: object.name.clone(),
+        })
+    }
+}
+
+/// Lists the copies of every store that uses the storage, the newest of each store first.
+pub async fn list_all(storage: &dyn ObjectStore) -> Result<Vec<StoredCopy>> {
+    list(storage, PREFIX).await
+}
+
+async fn list(storage: &dyn ObjectStore, prefix: &str) -> Result<Vec<StoredCopy>> {
+    let mut copies: Vec<_> = storage.list(prefix).await?.into_iter().filter_map(StoredCopy::parse).collect();
+    copies.sort_by_cached_key(|copy| (copy.identity.clone(), Reverse((copy.generation, copy.name.clone()))));
+    Ok(copies)
+}
+
+/// The copies of one store.
+pub struct StoreCopies {
+    store: Arc<dyn Store>,
+    storage: Arc<dyn ObjectStore>,
+}
+
+impl StoreCopies {
+    /// The copies of `store` in `storage`.
+    pub fn new(store: Arc<dyn Store>, storage: Arc<dyn ObjectStore>) -> Arc<Self> {
+        Arc::new(Self { store, storage })
+    }
+
+    /// Lists them, the newest first.
+    pub async fn list(&self) -> Result<Vec<StoredCopy>> {
+        list(self.storage.as_ref(), &self.prefix().await?).await
+    }
+
+    /// Fails with [`Error::Behind`] or [`Error::Superseded`] if the storage has a copy that the store does not account for.
+    pub async fn check(&self) -> Result<()> {
+        self.ledger(&self.list().await?).await.map(drop)
+    }
+
+    /// Uploads what `dump` produces as the newest copy, then deletes expired copies. `dump` must not read the store before it
+    /// is first polled.
+    pub async fn upload(&self, dump: impl Future<Output = Result<Sealed>>) -> Result<()> {
+        let ledger = self.ledger(&self.list().await?).await?;
+        // The dump comes first, so that every state of the store that knows this generation includes all that the copy has.
+        let content = dump.await?;
+        let generation = ledger.reserve(self.store.as_ref()).await?.ok_or(Error::Conflict)?;
+        let name = format!("{}{generation}", self.prefix().await?);
+        crate::upload(self.storage.as_ref(), &name, content).await?;
+        let copies = self.list().await?;
+        self.delete(&copies, expired(&copies)).await
+    }
+
+    /// Deletes all but the newest copy, after a rotation of the master key.
+    pub async fn delete_older(&self) -> Result<()> {
+        let copies = self.list().await?;
+        self.delete(&copies, copies.iter().skip(1).collect()).await
+    }
+
+    async fn delete(&self, listed: &[StoredCopy], expired: Vec<&StoredCopy>) -> Result<()> {
+        // Another service may have taken over since the upload began.
+        self.ledger(listed).await?;
+        for copy in expired {
+            self.storage.delete(&copy.name).await?;
+        }
+        Ok(())
+    }
+
+    async fn prefix(&self) -> Result<String> {
+        Ok(format!("{PREFIX}{}/", cetcd_store::state::identity(self.store.as_ref()).await?))
+    }
+
+    async fn ledger(&self, copies: &[StoredCopy]) -> Result<Ledger> {
+        let ledger = Ledger::read(self.store.as_ref()).await?;
+        let Some(newest) = copies.first() else { return Ok(ledger) };
+        match ledger.standing(newest.generation.unwrap_or_default()) {
+            Standing::Current => Ok(ledger),
+            Standing::Behind => Err(Error::Behind(newest.name.clone())),
+            Standing::Superseded => Err(Error::Superseded(newest.name.clone())),
+        }
+    }
+}
+
+/// The copies that need not be kept, from a list with the newest first. Each incarnation has hours of its own, so the last
+/// state before a recovery survives it.
+fn expired(copies: &[StoredCopy]) -> Vec<&StoredCopy> {
+    let mut hours = BTreeSet::new();
+    let mut is_last_of_hour = |copy: &StoredCopy| {
+        let hour = (copy.generation.map(|generation| generation.incarnation), copy.modified_at.as_second() / 3600);
+        hours.len() < KEPT_HOURS && hours.insert(hour)
+    };
+    let expired = copies.iter().enumerate().filter(|(place, copy)| !is_last_of_hour(copy) && *place >= KEPT_NEWEST);
+    expired.map(|(_, copy)| copy).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Copies that were made at these minutes, the newest first.
+    fn kept(minutes: impl DoubleEndedIterator<Item = i64>) -> Vec<i64> {
+        let copy = |minute: i64| StoredCopy {
+            name: minute.to_string(),
+            identity: String::new(),
+            generation: Some(Generation { incarnation: 0, sequence: minute.unsigned_abs() }),
+            modified_at: Timestamp::from_second(minute * 60).unwrap(),
+        };
+        let copies: Vec<_> = minutes.rev().map(copy).collect();
+        let expired = expired(&copies);
+        copies.iter().filter(|copy| !expired.contains(copy)).map(|copy| copy.name.parse().unwrap()).collect()
+    }
+
+    #[test]
+    fn the_newest_three_and_the_last_of_each_hour_are_kept() {
+        assert_eq!(kept(0..130), [129, 128, 127, 119, 59]);
+        assert_eq!(kept((0..30).map(|hour| hour * 60)).len(), KEPT_HOURS);
+    }
+
+    #[test]
+    fn other_objects_are_not_taken_for_copies() {
+        let parse = |name: &str| {
+            StoredCopy::parse(ObjectInfo { name: name.to_owned(), bytes: 1, modified_at: Timestamp::UNIX_EPOCH })
+        };
+        assert_eq!(parse("control-plane/store-ab/20260102T15").unwrap().generation, None);
+        assert_eq!(
+            parse("control-plane/store-ab/07-02").unwrap().generation,
+            Some(Generation { incarnation: 7, sequence: 2 })
+        );
+        assert_eq!(parse("control-plane/store-ab/notes.txt"), None);
+        assert_eq!(parse("control-plane/audit/1-2"), None);
+    }
+}

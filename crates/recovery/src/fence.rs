@@ -1,0 +1,77 @@
+//! Keeps a superseded service from changing backup storage.
+//!
+//! Every write and deletion first compares the store with its newest copy. Object storage has no transactions, so one request
+//! that has passed this check may still arrive after another service has taken over.
+
+use std::sync::Arc;
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cetcd_backup::{
+    ObjectStore,
+    store::{ObjectInfo, ObjectWriter},
+};
+use futures::stream::BoxStream;
+use jiff::Timestamp;
+
+use crate::{Error, StoreCopies};
+
+type Result<T> = cetcd_backup::Result<T>;
+
+/// Wraps `objects` so that they can be changed only while the store of `copies` is current. Reading is always allowed.
+pub fn around(copies: &Arc<StoreCopies>, objects: Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> {
+    Arc::new(Fenced { copies: Arc::clone(copies), objects })
+}
+
+struct Fenced {
+    copies: Arc<StoreCopies>,
+    objects: Arc<dyn ObjectStore>,
+}
+
+impl Fenced {
+    async fn check(&self) -> Result<()> {
+        match self.copies.check().await {
+            // The default bucket may not exist if every instance names its own. Then it holds no copy that a service could be
+            // recovered from. With wrong credentials, the request itself is refused next.
+            Ok(()) | Err(Error::Storage(cetcd_backup::Error::Refused { .. })) => Ok(()),
+            Err(Error::Storage(error)) => Err(error),
+            Err(error @ (Error::Behind(_) | Error::Superseded(_))) => {
+                Err(cetcd_backup::Error::Fenced(error.to_string()))
+            }
+            Err(error) => Err(cetcd_backup::Error::Unavailable {
+                doing: "be checked against the store".to_owned(),
+                reason: error.to_string(),
+            }),
+        }
+    }
+}
+
+#[async_trait]
+impl ObjectStore for Fenced {
+    async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
+        self.check().await?;
+        self.objects.create(name).await
+    }
+
+    async fn read(&self, name: &str, offset: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+        self.objects.read(name, offset).await
+    }
+
+    async fn stat(&self, name: &str) -> Result<ObjectInfo> {
+        self.objects.stat(name).await
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
+        self.objects.list(prefix).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<()> {
+        self.check().await?;
+        self.objects.delete(name).await
+    }
+
+    async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
+        self.check().await?;
+        self.objects.sweep(prefix, before).await
+    }
+}

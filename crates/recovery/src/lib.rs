@@ -1,0 +1,83 @@
+//! Everything that a new host needs from backup storage, apart from the instances' snapshots.
+//!
+//! | object | content |
+//! |---|---|
+//! | `control-plane/{store}/{incarnation}-{sequence}` | a copy of the store ([`copies`]) |
+//! | `control-plane/audit/{store}.log/{origin}/{file}-{chunk}-{length}` | a part of an audit log ([`audit`]) |
+//!
+//! Both are compressed and encrypted with the master key ([`envelope`]). The names of the copies also decide which service may
+//! change the storage ([`fence`]).
+
+pub mod audit;
+pub mod copies;
+pub mod envelope;
+pub mod fence;
+
+use std::{io, path::PathBuf};
+
+use bytes::Bytes;
+use cetcd_backup::ObjectStore;
+use futures::TryStreamExt;
+
+pub use self::{copies::StoreCopies, envelope::Sealed};
+
+/// The prefix of all objects of this crate. No instance has this name.
+const PREFIX: &str = "control-plane/";
+
+/// A result of this crate.
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+/// Why a copy was not written or read.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The store is older than its newest copy.
+    #[error(
+        "the store is older than its copy {0} in backup storage: it was rolled back, or a clone of it runs on another host. \
+         Stop `cetcd serve` and run `cetcd store recover` to bring back that copy, or `cetcd store recover --keep-current` to \
+         continue from the older state"
+    )]
+    Behind(String),
+    /// A store that was recovered elsewhere uses the storage.
+    #[error(
+        "this service is superseded: another one was recovered from its backups and wrote {0}. This one no longer writes or \
+         deletes anything in backup storage, so it takes no backups. Shut it down, or stop the other service and run \
+         `cetcd store recover --keep-current` here"
+    )]
+    Superseded(String),
+    /// Another replica made a copy at the same moment.
+    #[error("another control plane copied the store at the same time")]
+    Conflict,
+    /// The storage failed.
+    #[error(transparent)]
+    Storage(#[from] cetcd_backup::Error),
+    /// The store failed.
+    #[error(transparent)]
+    Store(#[from] cetcd_store::Error),
+    /// A local file could not be read or written.
+    #[error("cannot use {}: {source}", path.display())]
+    File {
+        /// The file.
+        path: PathBuf,
+        /// The system's error.
+        source: io::Error,
+    },
+}
+
+impl Error {
+    /// Returns a function that attaches `path` to an I/O error.
+    pub fn file(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        |source| Self::File { path: path.into(), source }
+    }
+}
+
+/// Reads a whole object.
+pub async fn download(storage: &dyn ObjectStore, name: &str) -> Result<Vec<u8>> {
+    let parts: Vec<Bytes> = storage.read(name, 0).await?.try_collect().await?;
+    Ok(parts.concat())
+}
+
+async fn upload(storage: &dyn ObjectStore, name: &str, content: Sealed) -> Result<()> {
+    let mut writer = storage.create(name).await?;
+    writer.write(content.into_bytes()).await?;
+    Ok(writer.finish().await?)
+}

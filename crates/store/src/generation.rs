@@ -1,0 +1,98 @@
+//! Numbers the copies of a store in backup storage, so that an older state never replaces a newer one.
+//!
+//! The store records the newest generation that it accounts for, and raises that record before each upload. A copy with a
+//! higher generation therefore comes from a state that this store has lost, or from a service that has taken over.
+
+use std::fmt;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+
+use crate::{Compare, Error, Result, Store, Txn, guard, migrate, records};
+
+/// The key of the record.
+pub const KEY: &str = "control/copies";
+
+/// The position of a copy among all copies of one store.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct Generation {
+    /// The [incarnation](migrate::incarnation) of the store that was copied.
+    pub incarnation: u64,
+    /// Counts the copies within that incarnation.
+    pub sequence: u64,
+}
+
+impl Generation {
+    /// Parses the form that `Display` writes.
+    pub fn parse(text: &str) -> Option<Self> {
+        let (incarnation, sequence) = text.split_once('-')?;
+        Some(Self { incarnation: incarnation.parse().ok()?, sequence: sequence.parse().ok()? })
+    }
+}
+
+/// Padded, so that names sort by age.
+impl fmt::Display for Generation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:012}-{:012}", self.incarnation, self.sequence)
+    }
+}
+
+/// How a store compares with its newest copy.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    /// The store accounts for every copy.
+    Current,
+    /// The store once made a copy that it no longer knows: it was rolled back or cloned.
+    Behind,
+    /// A store that was recovered elsewhere has made a copy.
+    Superseded,
+}
+
+/// What a store has recorded about its copies.
+#[derive(Debug, Clone, Copy)]
+pub struct Ledger {
+    known: Generation,
+    incarnation: u64,
+    revision: u64,
+}
+
+impl Ledger {
+    /// Reads the record. List the copies first: otherwise another replica's upload may look like a rollback.
+    pub async fn read(store: &dyn Store) -> Result<Self> {
+        let entry = store.get(KEY).await?;
+        let known = entry.as_ref().map(|entry| serde_json::from_slice(&entry.value)).transpose();
+        let known = known.map_err(|error| Error::Backend { doing: "read its list of copies", source: error.into() })?;
+        Ok(Self {
+            known: known.unwrap_or_default(),
+            incarnation: migrate::incarnation(store).await?,
+            revision: entry.map_or(0, |entry| entry.mod_revision),
+        })
+    }
+
+    /// Compares the store with the newest copy in storage.
+    pub fn standing(&self, newest: Generation) -> Standing {
+        if newest <= self.known {
+            Standing::Current
+        } else if newest.incarnation == self.incarnation {
+            Standing::Behind
+        } else {
+            Standing::Superseded
+        }
+    }
+
+    /// Reserves the generation of a copy that was made since [`read`](Self::read). Returns `None` if another replica was first.
+    pub async fn reserve(self, store: &dyn Store) -> Result<Option<Generation>> {
+        let before = if self.known.incarnation == self.incarnation { self.known.sequence } else { 0 };
+        let next = Generation { incarnation: self.incarnation, sequence: before.saturating_add(1) };
+        let txn = Txn::new().when(Compare::mod_revision(KEY, self.revision)).put(KEY, records::encode(&next));
+        Ok(store.txn(txn).await?.succeeded.then_some(next))
+    }
+}
+
+/// Declares `store` the successor of its own incarnation and of all up to `replaced`. Its next copy supersedes those services.
+pub async fn take_over(store: &dyn Store, replaced: u64, now: Timestamp) -> Result<()> {
+    let replaced = replaced.max(migrate::incarnation(store).await?);
+    let known = Generation { incarnation: replaced, sequence: u64::MAX };
+    let txn = Txn::new().put(KEY, records::encode(&known)).then(migrate::incarnation_after(replaced, now));
+    store.txn(guard::marked(store, txn).await?).await.map(drop)
+}

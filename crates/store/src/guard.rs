@@ -1,0 +1,330 @@
+//! Protects a service from a store that is replaced behind its back.
+//!
+//! An etcd cluster can come back empty, be restored from an older snapshot, or be abandoned by a migration, all at the same
+//! address. [`Guarded`] detects each of these and then fails every read and write, so that no older state is served and no
+//! change is acknowledged.
+//!
+//! Every write also puts the key [`MARK`]. Its value identifies the store and its master key, and its `mod_revision` is the
+//! last write. The store's own revision would not be enough: `etcdutl snapshot restore --bump-revision` raises it.
+
+use std::{
+    collections::VecDeque,
+    path::Path,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use bytes::Bytes;
+use futures::{FutureExt, StreamExt, stream};
+use jiff::Timestamp;
+use tokio::sync::watch;
+
+pub use crate::sqlite::mark::Reached;
+use crate::{
+    Compare, Entry, Error, Event, EventKind, LeaseId, Op, Range, Result, Selection, Store, Trouble, Txn, TxnOutcome,
+    Watch, generation,
+    migrate::{self, UNSETTLED},
+    sqlite::mark::{self, Mark},
+    state::seals::{CANARY, identity_of},
+};
+
+/// The key that every guarded write puts. It starts with a slash like most records, so `etcdctl del --prefix /` removes it too.
+pub const MARK: &str = "/mark";
+
+/// Adds a put of [`MARK`] to a transaction that gives `store` a new incarnation.
+pub(crate) async fn marked(store: &dyn Store, txn: Txn) -> Result<Txn> {
+    Ok(store.get(CANARY).await?.into_iter().fold(txn, |txn, canary| txn.put(MARK, canary.value)))
+}
+
+/// Whether a condition or change is one that the guard adds. These do not count toward a transaction's limits.
+pub(crate) fn is_guard_key(key: &str) -> bool {
+    [MARK, UNSETTLED, CANARY].contains(&key)
+}
+
+/// The last write that [`Guarded::open`] remembered under `path`.
+pub fn remembered(path: &Path) -> Result<Option<Reached>> {
+    mark::read(path)
+}
+
+/// Forgets that write, because the store is no longer used.
+pub fn forget(path: &Path) -> Result<()> {
+    let path = mark::path_of(path);
+    match std::fs::remove_file(&path) {
+        Err(source) if source.kind() != std::io::ErrorKind::NotFound => {
+            Err(Error::File { doing: "remove", path, source })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// A store that is checked on every call. Clones share their state.
+#[derive(Clone)]
+pub struct Guarded(Arc<Inner>);
+
+struct Inner {
+    store: Arc<dyn Store>,
+    canary: Bytes,
+    seen: Mutex<Seen>,
+    trouble: watch::Sender<Option<Trouble>>,
+}
+
+/// How far the store is known to have come.
+struct Seen {
+    revision: u64,
+    write: Reached,
+    /// Whether the last check found a migration or a key rotation.
+    is_unsettled: bool,
+    remember: Box<dyn FnMut(Reached) + Send>,
+}
+
+impl Guarded {
+    /// Guards `store`, and remembers its last write across restarts in a file named after `path`.
+    pub async fn open(store: Arc<dyn Store>, path: &Path) -> Result<Self> {
+        let (path, mut file) = (path.to_owned(), None::<Mark>);
+        let reached = mark::read(&path)?;
+        let remember =
+            move |write: Reached| file.get_or_insert_with(|| Mark::open(&path, write)).reached(write.revision);
+        Self::with_memory(store, reached, remember).await
+    }
+
+    /// Guards `store`, which must have come at least as far as `reached`. `remember` is called with each later write.
+    pub async fn with_memory(
+        store: Arc<dyn Store>,
+        reached: Option<Reached>,
+        remember: impl FnMut(Reached) + Send + 'static,
+    ) -> Result<Self> {
+        migrate::require_settled(store.as_ref()).await?;
+        let canary = store.get(CANARY).await?.ok_or_else(|| Error::Lost(Loss::Emptied))?.value;
+        let incarnation = migrate::incarnation(store.as_ref()).await?;
+        let write = Reached { incarnation, revision: 0 }.max(reached.unwrap_or_default());
+        // A store that has been copied has been marked.
+        if store.get(generation::KEY).await?.is_some() && store.get(MARK).await?.is_none() {
+            return Err(Error::Lost(Loss::Emptied));
+        }
+        if write.incarnation > incarnation {
+            return Err(Error::Lost(Loss::EarlierIncarnation));
+        }
+        let seen = Mutex::new(Seen { revision: 0, write, is_unsettled: false, remember: Box::new(remember) });
+        let guarded = Self(Arc::new(Inner { store, canary, seen, trouble: watch::Sender::new(None) }));
+        guarded.check_mark().await?;
+        Ok(guarded)
+    }
+
+    /// Why the store is refused, for as long as it is.
+    pub fn trouble(&self) -> watch::Receiver<Option<Trouble>> {
+        self.0.trouble.subscribe()
+    }
+
+    /// Checks that the store is still the one that was opened, and has lost no write.
+    pub async fn check(&self) -> Result<()> {
+        let unsettled = self.0.store.get(UNSETTLED).await?;
+        self.seen().is_unsettled = unsettled.is_some();
+        if let Some(why) = unsettled {
+            return Err(self.refuse(migrate::unsettled(&why)));
+        }
+        self.check_canary(self.0.store.get(CANARY).await?.as_ref())?;
+        self.check_mark().await?;
+        if self.0.trouble.send_if_modified(|trouble| trouble.take_if(|trouble| !trouble.is_lost).is_some()) {
+            tracing::info!("the store has its records again");
+        }
+        Ok(())
+    }
+
+    fn seen(&self) -> MutexGuard<'_, Seen> {
+        self.0.seen.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// The check that follows each read. Returns the store's revision.
+    async fn check_mark(&self) -> Result<u64> {
+        // Read before the request: a concurrent write may raise them above its answer.
+        let (revision, write) = {
+            let seen = self.seen();
+            (seen.revision, seen.write.revision)
+        };
+        let range = self.0.store.range(MARK).await?;
+        let mark = range.entries.iter().find(|entry| entry.key == MARK);
+        if mark.is_none() {
+            // Earlier releases wrote no mark.
+            self.check_canary(self.0.store.get(CANARY).await?.as_ref())?;
+        }
+        if mark.is_some() || write > 0 {
+            self.check_canary(mark)?;
+        }
+        let last_write = mark.map_or(0, |mark| mark.mod_revision);
+        for (found, reached) in [(last_write, write), (range.revision, revision)] {
+            if found < reached {
+                return Err(self.refuse(Error::Lost(Loss::RolledBack { found, reached })));
+            }
+        }
+        self.saw(range.revision, last_write);
+        Ok(range.revision)
+    }
+
+    fn check_canary(&self, found: Option<&Entry>) -> Result<()> {
+        let loss = match found.map(|entry| &entry.value) {
+            Some(canary) if *canary == self.0.canary => return Ok(()),
+            Some(canary) if identity_of(canary) == identity_of(&self.0.canary) => Loss::OtherKey,
+            Some(_) => Loss::Foreign,
+            None => Loss::Emptied,
+        };
+        Err(self.refuse(Error::Lost(loss)))
+    }
+
+    /// Checks the store after a read, and returns its revision.
+    async fn verified(&self) -> Result<u64> {
+        let revision = self.check_mark().await?;
+        self.require_no_trouble().map(|()| revision)
+    }
+
+    fn require_no_trouble(&self) -> Result<()> {
+        let Some(Trouble { reason, .. }) = self.0.trouble.borrow().clone() else { return Ok(()) };
+        Err(if self.seen().is_unsettled { Error::Migration(reason) } else { Error::Unwritable { reason } })
+    }
+
+    fn saw(&self, revision: u64, write: u64) {
+        let mut seen = self.seen();
+        seen.revision = seen.revision.max(revision);
+        if write > seen.write.revision {
+            seen.write.revision = write;
+            let write = seen.write;
+            (seen.remember)(write);
+        }
+    }
+
+    /// Reports `error` as the store's trouble. A rollback is final for this process: once others have written to the older
+    /// state, it can no longer be told from the right one.
+    fn refuse(&self, error: Error) -> Error {
+        let is_lost = matches!(error, Error::Lost(Loss::RolledBack { .. }));
+        self.0.trouble.send_if_modified(|trouble| {
+            let is_news = trouble.as_ref().is_none_or(|known| is_lost && !known.is_lost);
+            if is_news {
+                tracing::error!("{error}");
+                *trouble = Some(Trouble { reason: error.to_string(), since: Timestamp::now(), is_lost });
+            }
+            is_news
+        });
+        error
+    }
+
+    /// The next events that are ready. A deletion is passed on only if the store is intact afterwards.
+    async fn next_events(&self, watch: &mut stream::Fuse<Watch>) -> Result<VecDeque<Event>> {
+        let mut trouble = self.trouble();
+        let refused = async move { drop(trouble.wait_for(Option::is_some).await) };
+        let mut next = tokio::select! {
+            biased;
+            () = refused => return Err(Error::Unwritable { reason: "it is no longer the store that was opened".to_owned() }),
+            next = watch.next() => next,
+        };
+        let mut events = VecDeque::new();
+        while let Some(event) = next {
+            events.push_back(event?);
+            next = watch.next().now_or_never().flatten();
+        }
+        if events.iter().any(|event| matches!(event.kind, EventKind::Delete { .. })) {
+            self.verified().await?;
+        }
+        Ok(events)
+    }
+}
+
+/// How a store differs from the one that a service knows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+pub enum Loss {
+    /// It has no records.
+    #[error("the store has lost the records of this service. {WAY_OUT}")]
+    Emptied,
+    /// It belongs to another service.
+    #[error("the store holds the records of another service. Check `store.url`. {WAY_OUT}")]
+    Foreign,
+    /// Its master key was rotated.
+    #[error("the store is sealed with another master key. Restart `cetcd serve` with that key in --master-key")]
+    OtherKey,
+    /// It is older than a state that was seen before.
+    #[error(
+        "the store went back from revision {reached} to {found}, so it has lost changes. {WAY_OUT}. {KEEP_CURRENT}"
+    )]
+    RolledBack {
+        /// Where it is.
+        found: u64,
+        /// Where it was.
+        reached: u64,
+    },
+    /// It is from before a recovery or migration that was seen.
+    #[error("the store went back to a state before its last recovery or migration. {WAY_OUT}. {KEEP_CURRENT}")]
+    EarlierIncarnation,
+}
+
+const WAY_OUT: &str = "Nothing was changed, and clusters keep serving. Stop every `cetcd serve`, run `cetcd store recover` to \
+                       bring back the newest copy, then `cetcd store migrate --store URL` to move it to an empty etcd";
+const KEEP_CURRENT: &str = "To continue from the older state instead, run `cetcd store recover --keep-current`";
+
+#[async_trait::async_trait]
+impl Store for Guarded {
+    async fn get(&self, key: &str) -> Result<Option<Entry>> {
+        let found = self.0.store.get(key).await?;
+        self.verified().await.map(|_| found)
+    }
+
+    async fn range(&self, prefix: &str) -> Result<Range> {
+        let found = self.0.store.range(prefix).await?;
+        self.verified().await.map(|_| found)
+    }
+
+    async fn select(&self, selections: &'static [Selection]) -> Result<Range> {
+        let found = self.0.store.select(selections).await?;
+        self.verified().await.map(|_| found)
+    }
+
+    async fn txn(&self, txn: Txn) -> Result<TxnOutcome> {
+        self.require_no_trouble()?;
+        // Keys with a lease are transient, so losing them is not a rollback.
+        let is_write = txn.then.iter().any(|op| !matches!(op, Op::Put { lease: Some(_), .. }));
+        let write = self.seen().write.revision;
+        let txn = txn
+            .when(Compare::value(CANARY, self.0.canary.clone()))
+            .when(Compare::absent(UNSETTLED))
+            .when(Compare::modified_since(MARK, write));
+        let outcome = self.0.store.txn(if is_write { txn.put(MARK, self.0.canary.clone()) } else { txn }).await?;
+        if outcome.succeeded {
+            self.saw(outcome.revision, if is_write { outcome.revision } else { 0 });
+        } else {
+            self.check().await?;
+        }
+        Ok(outcome)
+    }
+
+    async fn watch(&self, prefix: &str, from_revision: u64) -> Result<Watch> {
+        let watch = self.0.store.watch(prefix, from_revision).await?.fuse();
+        self.verified().await?;
+        let start = (self.clone(), watch, VecDeque::new());
+        Ok(Watch::new(stream::try_unfold(start, |(guard, mut watch, mut ready)| async move {
+            if ready.is_empty() {
+                ready = guard.next_events(&mut watch).await?;
+            }
+            Ok(ready.pop_front().map(|event| (event, (guard, watch, ready))))
+        })))
+    }
+
+    async fn grant(&self, ttl: Duration) -> Result<LeaseId> {
+        self.require_no_trouble()?;
+        self.0.store.grant(ttl).await
+    }
+
+    async fn keep_alive(&self, id: LeaseId) -> Result<()> {
+        self.require_no_trouble()?;
+        self.0.store.keep_alive(id).await
+    }
+
+    async fn revoke(&self, id: LeaseId) -> Result<()> {
+        self.require_no_trouble()?;
+        self.0.store.revoke(id).await
+    }
+
+    async fn revision(&self) -> Result<u64> {
+        self.verified().await
+    }
+
+    fn known_revision(&self) -> Option<u64> {
+        self.0.store.known_revision()
+    }
+}
