@@ -38,6 +38,7 @@ pub mod replicas;
 mod rng;
 pub mod scenario;
 mod schedule;
+pub mod services;
 mod settled;
 mod sim;
 mod snapshot;

@@ -1,13 +1,15 @@
-//! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`.
+//! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`; with lost stores,
+//! `--services A..B`.
 
 use std::{io::Write, process::ExitCode};
 
 use cetcd_sim::{
     replicas,
     scenario::{self, Options},
+    services,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -21,6 +23,17 @@ fn main() -> ExitCode {
             return ExitCode::FAILURE;
         }
         eprintln!("seeds {range} with three control planes: nothing wrong; {counts:?}");
+        return ExitCode::SUCCESS;
+    }
+    if let ["--services", range] = words.as_slice()
+        && let Some(mut seeds) = several(range)
+    {
+        let mut counts = services::Counts::default();
+        if let Err(failure) = seeds.try_for_each(|seed| services::run(seed, services::Without::Nothing, &mut counts)) {
+            print(&[failure]);
+            return ExitCode::FAILURE;
+        }
+        eprintln!("seeds {range} with lost stores: nothing wrong; {counts:?}");
         return ExitCode::SUCCESS;
     }
     let (seeds, trace) = match words.as_slice() {

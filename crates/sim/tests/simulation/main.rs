@@ -10,5 +10,6 @@ mod replicas;
 mod restore_tests;
 mod restores;
 mod scenarios;
+mod services;
 mod support;
 mod watched;

@@ -1,0 +1,200 @@
+//! Backup storage that fails at random, with an auditor at every write and deletion.
+
+use std::{
+    collections::BTreeMap,
+    sync::{Arc, Mutex},
+};
+
+use async_trait::async_trait;
+use bytes::Bytes;
+use cetcd_backup::{
+    Error, ObjectStore, Result,
+    store::{ObjectInfo, ObjectWriter},
+};
+use futures::{StreamExt, stream::BoxStream};
+use jiff::Timestamp;
+
+use super::{BACKUPS, HISTORY, lock, pause, records_of};
+use crate::Rng;
+
+#[derive(Clone)]
+pub(super) struct Bucket(Arc<Mutex<State>>);
+
+struct State {
+    objects: BTreeMap<String, (Bytes, Timestamp)>,
+    now: Timestamp,
+    rng: Rng,
+    /// Requests that fail, per thousand.
+    failures: u64,
+    hides_copies: bool,
+    newest: Option<Newest>,
+    copies: u64,
+    deletions: u64,
+    wrong: Vec<String>,
+}
+
+/// The newest copy of the store.
+struct Newest {
+    name: String,
+    host: usize,
+    history: Vec<u8>,
+}
+
+/// The storage as one host uses it.
+#[derive(Clone)]
+pub(super) struct View(Bucket, usize);
+
+impl Bucket {
+    pub fn new(seed: u64, hides_copies: bool) -> Self {
+        Self(Arc::new(Mutex::new(State {
+            objects: BTreeMap::new(),
+            now: Timestamp::UNIX_EPOCH,
+            rng: Rng::new(!seed),
+            failures: 0,
+            hides_copies,
+            newest: None,
+            copies: 0,
+            deletions: 0,
+            wrong: Vec::new(),
+        })))
+    }
+
+    pub fn view(&self, host: usize) -> View {
+        View(self.clone(), host)
+    }
+
+    pub fn set_time(&self, now: Timestamp) {
+        lock(&self.0).now = now;
+    }
+
+    pub fn set_failures(&self, per_mille: u64) {
+        lock(&self.0).failures = per_mille;
+    }
+
+    pub fn report(&self, wrong: String) {
+        lock(&self.0).wrong.push(wrong);
+    }
+
+    /// The host that wrote the newest copy of the store.
+    pub fn owner(&self) -> Option<usize> {
+        lock(&self.0).newest.as_ref().map(|newest| newest.host)
+    }
+
+    /// The incarnation of that copy.
+    pub fn incarnation(&self) -> Option<String> {
+        lock(&self.0).newest.as_ref().and_then(|newest| incarnation(&newest.name))
+    }
+
+    /// The violations, the number of copies, and the number of deleted backups.
+    pub fn outcome(&self) -> (Vec<String>, u64, u64) {
+        let state = lock(&self.0);
+        (state.wrong.clone(), state.copies, state.deletions)
+    }
+
+    /// Makes one request. It may fail before its effect or after it.
+    async fn request<T>(&self, effect: impl FnOnce(&mut State) -> T) -> Result<T> {
+        pause().await;
+        let mut state = lock(&self.0);
+        let (failures, failed) =
+            (state.failures, Error::Unavailable { doing: "answer".to_owned(), reason: "simulated".to_owned() });
+        if !state.rng.chance(failures) {
+            return Ok(effect(&mut state));
+        }
+        if state.rng.chance(300) {
+            effect(&mut state);
+        }
+        Err(failed)
+    }
+}
+
+/// The name of a copy without its sequence number.
+fn incarnation(name: &str) -> Option<String> {
+    name.rsplit_once('-').map(|(before, _)| before.to_owned())
+}
+
+impl State {
+    fn put(&mut self, host: usize, name: String, content: Bytes) {
+        if let Some(records) = records_of(&content) {
+            self.copies += 1;
+            let history = records.into_iter().find(|(key, _)| key == HISTORY).unwrap_or_default().1;
+            // Only a person starts a new incarnation, and accepts that it may be older.
+            let replaced = self
+                .newest
+                .as_ref()
+                .filter(|newest| newest.name <= name && incarnation(&newest.name) == incarnation(&name));
+            if replaced.is_some_and(|newest| !history.starts_with(&newest.history)) {
+                self.wrong.push(format!("{name} is the newest copy of the store, and has an older state"));
+            }
+            if self.newest.as_ref().is_none_or(|newest| newest.name <= name) {
+                self.newest = Some(Newest { name: name.clone(), host, history });
+            }
+        }
+        self.objects.insert(name, (content, self.now));
+    }
+
+    fn delete(&mut self, name: &str) {
+        if self.objects.remove(name).is_some() {
+            self.deletions += u64::from(name.starts_with(BACKUPS));
+            if self.newest.as_ref().is_some_and(|newest| newest.name == name) {
+                self.wrong.push(format!("the newest copy of the store, {name}, is deleted"));
+            }
+        }
+    }
+}
+
+#[async_trait]
+impl ObjectStore for View {
+    async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
+        Ok(Box::new(Writer(self.clone(), name.to_owned(), Vec::new())))
+    }
+
+    async fn read(&self, name: &str, _offset: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
+        let found = self.0.request(|state| state.objects.get(name).cloned()).await?;
+        let (content, _) = found.ok_or_else(|| Error::NotFound { path: name.to_owned() })?;
+        Ok(futures::stream::iter([Ok(content)]).boxed())
+    }
+
+    async fn stat(&self, name: &str) -> Result<ObjectInfo> {
+        let found = self.list(name).await?.into_iter().find(|object| object.name == name);
+        found.ok_or_else(|| Error::NotFound { path: name.to_owned() })
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
+        let list = |state: &mut State| {
+            let objects = state.objects.iter().filter(|(name, _)| name.starts_with(prefix) && !state.hides_copies);
+            objects
+                .map(|(name, (content, at))| ObjectInfo {
+                    name: name.clone(),
+                    bytes: content.len() as u64,
+                    modified_at: *at,
+                })
+                .collect()
+        };
+        self.0.request(list).await
+    }
+
+    async fn delete(&self, name: &str) -> Result<()> {
+        self.0.request(|state| state.delete(name)).await
+    }
+
+    async fn sweep(&self, _prefix: &str, _before: Timestamp) -> Result<usize> {
+        Ok(0)
+    }
+}
+
+struct Writer(View, String, Vec<u8>);
+
+#[async_trait]
+impl ObjectWriter for Writer {
+    async fn write(&mut self, bytes: Bytes) -> Result<()> {
+        self.2.extend_from_slice(&bytes);
+        Ok(())
+    }
+
+    async fn finish(self: Box<Self>) -> Result<()> {
+        let Self(View(bucket, host), name, content) = *self;
+        bucket.request(|state| state.put(host, name, content.into())).await
+    }
+
+    async fn abort(self: Box<Self>) {}
+}
