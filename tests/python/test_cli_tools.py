@@ -1,15 +1,17 @@
 """The command line's tools for operators: files, contexts, confirmations, checks, reports, bundles."""
 
+import fcntl
 import json
 import os
 import pty
 import stat
 import subprocess
 import tarfile
+import termios
 
 import pytest
 from support.command import cetcd, environment_of
-from support.server import BINARY
+from support.server import BINARY, Server
 
 
 @pytest.fixture(scope="module")
@@ -45,14 +47,51 @@ def test_a_context_names_a_service_without_its_data_directory(server, orders):
     assert "no context wrong" in cetcd(server, "list", "--context", "wrong", code=1)
 
 
-@pytest.mark.parametrize(("typed", "options", "code"), [("yes", [], 1), ("orders", [], 0), ("", ["--yes"], 0)])
-def test_at_a_terminal_what_destroys_takes_the_name(server, orders, typed, options, code):
-    before = len(cetcd(server, "tasks", "-o", "name").split())
+def at_terminal(server, command, typed):
+    """Runs the command as the leader of a terminal's foreground process group, as an interactive shell does."""
     keyboard, terminal = pty.openpty()
     with open(keyboard, "wb", buffering=0) as keys, open(terminal) as screen:
         keys.write(f"{typed}\n".encode())
-        done = subprocess.run([BINARY, "compact", orders, *options], stdin=screen, stderr=screen, env=environment_of(server), timeout=60, check=False)
-    assert (done.returncode, len(cetcd(server, "tasks", "-o", "name").split()) - before) == (code, 1 - code)
+        return subprocess.run(command, stdin=screen, stderr=screen, env=environment_of(server), timeout=60, check=False,
+                              start_new_session=True, preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0)).returncode
+
+
+@pytest.mark.parametrize(("typed", "options", "code"), [("yes", [], 1), ("orders", [], 0), ("", ["--yes"], 0)])
+def test_at_a_terminal_what_destroys_takes_the_name(server, orders, typed, options, code):
+    before = len(cetcd(server, "tasks", "-o", "name").split())
+    exited = at_terminal(server, [BINARY, "compact", orders, *options], typed)
+    assert (exited, len(cetcd(server, "tasks", "-o", "name").split()) - before) == (code, 1 - code)
+
+
+@pytest.mark.parametrize("shell", ["sh", "bash"])
+def test_script_started_from_a_terminal_is_not_prompted(server, orders, shell, tmp_path):
+    before = len(cetcd(server, "tasks", "-o", "name").split())
+    (tmp_path / "script").write_text(f"'{BINARY}' compact {orders}\n")
+    # A prompt would read this wrong answer and fail.
+    assert at_terminal(server, [shell, tmp_path / "script"], "no") == 0
+    assert len(cetcd(server, "tasks", "-o", "name").split()) == before + 1
+
+
+@pytest.mark.parametrize("exported", [False, True])
+def test_stray_token_is_not_sent_with_the_long_term_key(server, orders, exported):
+    key = server.credentials() if exported else {}
+    assert cetcd(server, "list", "-o", "name", TENCENTCLOUD_TOKEN="of-another-login", **key).split() == [orders]
+
+
+def test_unknown_variables_are_warnings():
+    unknown = {"CETCD_SERVICE_HOST": "10.96.0.7", "CETCD_STORE_PORT": "tcp://10.96.0.8:2379", "CETCD_LISTNE": "hunter2", "CETCD_BYTES": "\udcff"}
+    server = Server(unknown)
+    try:
+        server.start()
+        done = subprocess.run([BINARY, "store", "backup", server.home / "copy.db"], env=environment_of(server, **unknown), capture_output=True, text=True, check=False)
+        assert done.returncode == 0, done.stderr
+        doctor = subprocess.run([BINARY, "doctor", "-o", "json"], env=environment_of(server, **unknown), capture_output=True, text=True, check=False)
+        assert json.loads(doctor.stdout), doctor.stderr
+        for output in (server.log.read_text(), doctor.stderr):
+            assert [output.count(f"warning: {name} is not a setting") for name in unknown] == [1] * len(unknown), output
+            assert "The nearest setting is CETCD_LISTEN." in output and "hunter2" not in output
+    finally:
+        server.end()
 
 
 def test_names_of_instances_are_completed(server, orders):

@@ -454,5 +454,5 @@ fn announce(dir: &Path, address: SocketAddr, tls: bool) -> Result<String> {
 
 /// Reads the settings that `serve` runs with.
 pub fn settings(config: Option<&Path>, flags: settings::Flags) -> Result<Settings> {
-    settings::load(config, std::env::vars(), flags)
+    settings::load(config, std::env::vars_os(), flags)
 }

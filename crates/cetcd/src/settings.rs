@@ -23,6 +23,7 @@ mod store;
 mod tests;
 mod tls;
 mod upgrade;
+mod variables;
 
 use std::{net::SocketAddr, path::PathBuf};
 

@@ -15,7 +15,13 @@ use super::{
 pub fn is_needed(action: &ActionInfo, parameters: &Value) -> bool {
     let destroys =
         action.class == Class::Destroy && parameters[DRY_RUN.name] != true && parameters["NewInstance"].is_null();
-    destroys && io::stdin().is_terminal() && io::stderr().is_terminal()
+    destroys && is_run_by_a_person()
+}
+
+/// An interactive shell makes each command the leader of the terminal's foreground process group. A script that was
+/// started from a terminal leads that group itself, and its commands only inherit the terminal.
+fn is_run_by_a_person() -> bool {
+    io::stderr().is_terminal() && rustix::termios::tcgetpgrp(io::stdin()) == Ok(rustix::process::getpid())
 }
 
 /// Asks; an error where anything else is typed.

@@ -133,8 +133,9 @@ impl Context {
         let endpoint = if endpoint.contains("://") { endpoint } else { format!("http://{endpoint}") };
         let region = global.region.clone().or_else(|| named("TENCENTCLOUD_REGION")).unwrap_or_default();
         let ca_file = global.ca_file.clone().or_else(|| Some(dir.join("tls/ca.crt")).filter(|path| path.exists()));
-        // A token is for the key pair beside it, which is not that of the file.
-        Ok(Self { endpoint, region, ca_file, secret_id, secret_key, token: variable("TENCENTCLOUD_TOKEN") })
+        // The data directory's key is long-term, also when a shell has exported it. The API refuses it with a token.
+        let token = variable("TENCENTCLOUD_TOKEN").filter(|_| file.get("TENCENTCLOUD_SECRET_ID") != Some(&secret_id));
+        Ok(Self { endpoint, region, ca_file, secret_id, secret_key, token })
     }
 }
 

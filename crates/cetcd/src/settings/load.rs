@@ -1,43 +1,27 @@
 //! Reading the settings: default, then file, then `CETCD_…` environment, then flag.
 
 use std::{
+    ffi::OsStr,
     net::SocketAddr,
     path::{Path, PathBuf},
+    sync::Once,
 };
 
-use anyhow::{Context, Result, anyhow, ensure};
+use anyhow::{Context, Result, anyhow};
 use cetcd_core::internet::network;
 use ipnet::IpNet;
 use secrecy::SecretString;
 use serde::{Deserialize, Deserializer};
 use toml::{Table, Value};
 
-use super::{RecoveryPolicy, Settings, check};
+use super::{
+    RecoveryPolicy, Settings, check,
+    variables::{self, Setting},
+};
+use crate::cli::output::inform;
 
-/// The tables of [`Settings`]: `CETCD_LIMITS_REQUESTS_PER_SECOND` is `limits.requests_per_second`.
-const TABLES: [&str; 21] = [
-    "alerts",
-    "audit",
-    "backup",
-    "certificates",
-    "charging",
-    "console",
-    "etcd",
-    "grafana",
-    "identity",
-    "internet",
-    "kubernetes",
-    "limits",
-    "log",
-    "maintenance",
-    "monitor",
-    "prometheus",
-    "recovery",
-    "runtime",
-    "store",
-    "tls",
-    "upgrade",
-];
+/// A command may read the settings several times, and warns only once.
+static WARNED: Once = Once::new();
 
 /// What the flags set.
 #[derive(Debug, Default)]
@@ -53,9 +37,11 @@ pub struct Flags {
 }
 
 /// Reads the settings. `environment` is the process's own in production.
+///
+/// An unknown `CETCD_…` variable only causes a warning, because Kubernetes and users' scripts set such variables.
 pub fn load(
     file: Option<&Path>,
-    environment: impl Iterator<Item = (String, String)>,
+    environment: impl Iterator<Item = (impl AsRef<OsStr>, impl AsRef<OsStr>)>,
     flags: Flags,
 ) -> Result<Settings> {
     let mut table = match file {
@@ -66,14 +52,22 @@ pub fn load(
         None => Table::new(),
     };
     check_file(file, &table)?;
+    let mut warnings = Vec::new();
     for (name, text) in environment {
-        let Some(key) = name.strip_prefix("CETCD_").map(str::to_ascii_lowercase).filter(|key| !is_of_others(key))
-        else {
+        let name = name.as_ref().to_string_lossy();
+        let Some(key) = name.strip_prefix(variables::PREFIX).map(str::to_ascii_lowercase) else { continue };
+        let Some(setting) = variables::setting(&key) else {
+            warnings.extend(variables::warning(&key));
             continue;
         };
-        ensure!(overlay(&mut table, &key, &text), "{name} is no setting; unset it, or see `cetcd serve --help`");
+        let text = text.as_ref().to_str().with_context(|| format!("{name} is wrong: it must be UTF-8 text"))?;
+        let value = if TEXTS.contains(&key.as_str()) { Value::String(text.to_owned()) } else { parse(text) };
+        overlay(&mut table, setting, value);
         let alone = table.clone().try_into::<Settings>();
         alone.map_err(|error| anyhow!("{name} is wrong: {}", error.message()))?;
+    }
+    if !warnings.is_empty() {
+        WARNED.call_once(|| inform!("{}", warnings.join("\n")));
     }
     if let Some(path) = flags.data_dir {
         table.insert("data_dir".to_owned(), Value::String(path.to_string_lossy().into_owned()));
@@ -103,52 +97,19 @@ fn check_file(file: Option<&Path>, table: &Table) -> Result<()> {
     table.clone().try_into::<Settings>().map(drop).with_context(|| format!("a setting in {} is wrong", file.display()))
 }
 
-/// Variables that are not for the service: those of the command line, passwords that are given by a variable's name, and those of tests.
-const OTHERS: [&str; 13] = [
-    "context",
-    "language",
-    "endpoint",
-    "ca_file",
-    "root_password",
-    "snapshot_password",
-    "grafana_password",
-    "bin",
-    "down_force",
-    "member",
-    "drill",
-    "demo_name",
-    "kit",
-];
-
-fn is_of_others(key: &str) -> bool {
-    OTHERS.contains(&key) || key.starts_with("test_")
-}
-
 /// Settings that are text whatever they look like: `0012` is no number there.
 const TEXTS: [&str; 4] =
     ["backup_access_key_id", "backup_secret_access_key", "alerts_bearer_token", "audit_bearer_token"];
 
-/// Puts one variable into the table; answers whether it can name a setting.
-fn overlay(table: &mut Table, name: &str, text: &str) -> bool {
-    let value = if TEXTS.contains(&name) { Value::String(text.to_owned()) } else { parse(text) };
-    // As the flag is called.
-    let name = if name == "store" { "store_url" } else { name };
-    for section in TABLES {
-        if let Some(key) = name.strip_prefix(section).and_then(|rest| rest.strip_prefix('_')) {
-            let section = table.entry(section).or_insert_with(|| Value::Table(Table::new()));
-            if let Value::Table(section) = section {
-                section.insert(key.to_owned(), value);
-            }
-            return true;
-        }
+/// Replaces the file's value of one setting.
+fn overlay(file: &mut Table, setting: Setting, value: Value) {
+    let table = match setting.table {
+        Some(name) => file.entry(name).or_insert_with(|| Value::Table(Table::new())).as_table_mut(),
+        None => Some(file),
+    };
+    if let Some(table) = table {
+        table.insert(setting.key.to_owned(), value);
     }
-    let is_known =
-        ["data_dir", "listen", "regions", "offline_actions", "service_domains", "trusted_proxies", "metrics_networks"]
-            .contains(&name);
-    if is_known {
-        table.insert(name.to_owned(), value);
-    }
-    is_known
 }
 
 /// Numbers and booleans as such, everything else as text.

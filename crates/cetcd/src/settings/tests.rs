@@ -89,8 +89,16 @@ fn variables_reach_into_tables_and_those_of_the_command_line_are_left_alone() {
 }
 
 #[test]
-fn a_variable_that_is_no_setting_or_a_wrong_one_is_named() {
-    for (name, value) in [("CETCD_LISTNE", "127.0.0.1:1"), ("CETCD_LIMITS_CONNECTION", "5"), ("CETCD_LISTEN", "here")] {
+fn unknown_variables_are_ignored() {
+    let unknown = ["CETCD_SERVICE_HOST", "CETCD_PORT_8379_TCP", "CETCD_STORE_PORT", "CETCD_BACKUP", "CETCD_"];
+    let vars = unknown.map(|name| (name, "tcp://10.0.0.1:8379"));
+    let settings = load(None, environment(&vars), Flags::default()).unwrap();
+    assert_eq!(format!("{settings:?}"), format!("{:?}", Settings::default()));
+}
+
+#[test]
+fn variable_with_a_wrong_value_is_named() {
+    for (name, value) in [("CETCD_LIMITS_REQUESTS_PER_SECOND", "many"), ("CETCD_LISTEN", "here")] {
         let said = format!("{:#}", load(None, environment(&[(name, value)]), Flags::default()).unwrap_err());
         assert!(said.contains(name), "{said}");
     }
