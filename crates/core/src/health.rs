@@ -34,8 +34,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
     let Some(cluster_id) = status.cluster_id else { return of_creation(inputs) };
     let down = observed.members.iter().map(|member| why_down(status, member, cluster_id));
     let down: Vec<Reason> = down.filter(|reason| !reason.is_empty()).collect();
-    let voters = status.members.len();
-    let healthy = voters.saturating_sub(down.len());
+    let (healthy, voters) = count_voters(status, observed, cluster_id);
     let limit = instance.spec.disk_limit_bytes();
     let large = observed.members.iter().filter(|member| member.disk_bytes > limit);
     let unlimited = observed.members.iter().filter_map(|member| {
@@ -67,6 +66,20 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         certificates(inputs),
         unless(ConditionKind::LeaseRuns, lease(inputs)),
     ]
+}
+
+/// Returns the number of voters that serve and the number of all voters.
+///
+/// A member that is joining or was removed has a record but no vote. Without a member list, every record counts.
+fn count_voters(status: &Status, observed: &Observed, cluster_id: u64) -> (usize, usize) {
+    let is_up = |record: &MemberRecord| {
+        observed.member(record.ordinal).is_some_and(|member| why_down(status, member, cluster_id).is_empty())
+    };
+    let has_vote = |record: &MemberRecord| {
+        observed.membership.is_none() || entry(status, observed, record).is_some_and(|peer| !peer.learner)
+    };
+    let up = status.members.iter().filter(|record| is_up(record)).count();
+    (up, status.members.iter().filter(|record| is_up(record) || has_vote(record)).count())
 }
 
 /// After so long a pause may have been forgotten.

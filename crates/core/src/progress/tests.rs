@@ -5,7 +5,7 @@ use crate::{
     certificates::{Holder, Issued, Leaf, Validity},
     condition::{ConditionKind, Severity},
     health::{Found, quota_grade},
-    observed::{ObservedEndpoint, Serving},
+    observed::{ObservedEndpoint, Peer, Serving},
     presence::Presence,
     quarantine::QuarantineFolder,
     testing::{Given, at, instance, status},
@@ -178,6 +178,23 @@ fn quorum_holds_while_more_than_half_serve_and_the_reason_counts_them() {
     assert_eq!(condition(ConditionKind::Quorum, &seen), (true, "2 of 3 voters serve".to_owned()));
     seen.2.members[1].health = serving(CLUSTER, true);
     assert_eq!(condition(ConditionKind::Quorum, &seen), (false, "1 of 3 voters serve".to_owned()));
+}
+
+#[test]
+fn joining_member_does_not_count_for_the_quorum() {
+    let mut seen = well();
+    seen.1.members.truncate(2);
+    seen.2.members.truncate(2);
+    seen.2.members[1] = ObservedMember::absent(1);
+    let urls: Vec<String> = seen.1.members.iter().map(|record| format!("https://{}", record.peer)).collect();
+    let peer = |id: u64, url: &String, learner| Peer { id, urls: vec![url.clone()], learner, started: false };
+    let mut quorum_with = |joining: Option<Peer>| {
+        seen.2.membership = Some([peer(1, &urls[0], false)].into_iter().chain(joining).collect());
+        condition(ConditionKind::Quorum, &seen)
+    };
+    assert_eq!(quorum_with(None), (true, "1 of 1 voters serve".to_owned()));
+    assert_eq!(quorum_with(Some(peer(2, &urls[1], true))), (true, "1 of 1 voters serve".to_owned()));
+    assert_eq!(quorum_with(Some(peer(2, &urls[1], false))), (false, "1 of 2 voters serve".to_owned()));
 }
 
 #[test]
