@@ -224,7 +224,7 @@ def test_ten_rotations_hardly_keep_a_client_waiting(own_server, version, tmp_pat
         everything += writer.gaps(begun, ended)
     said("rotation, both halves", longest, everything)
     by_hand = rolled_by_hand(tmp_path, "a rolling SIGTERM restart by hand", lambda turn: (version, version))
-    hardly_noticed(longest, e2e, by_hand)
+    hardly_noticed("CA rotation", longest, by_hand)
 
 
 @pytest.mark.timeout(900)

@@ -7,7 +7,7 @@ from support.by_hand import resized_by_hand, rolled_by_hand
 from support.changes import SteadyWriter, change, hardly_noticed, said, tasks_of, unchanged, until_idle
 from support.clients import Sdk
 from support.etcd import Client
-from support.figures import recovered
+from support.figures import recovered, target
 from support.life import SUBNETS, creation, described, nothing_left, refused, unscheduled_snapshots, wait_until_gone, wait_until_running
 from support.members import client_url, listed, made, member_processes, settled, wipe
 from support.server import VERSIONS, Server, installed_versions
@@ -86,7 +86,7 @@ def test_a_resize_from_1_to_3_to_5_to_3_loses_no_write(own_server, version, tmp_
     print(f"{len(writer.times)} writes, {len(writer.failures)} tries failed: {writer.failures[:5]}")
     if e2e:
         resized_by_hand(tmp_path, "the same by hand, 3 to 5 to 3", version)
-    hardly_noticed(ours, e2e)
+    hardly_noticed("resize", ours)
 
 
 @pytest.mark.e2e
@@ -123,7 +123,7 @@ def test_a_rolling_upgrade_loses_no_write(own_server, tmp_path, e2e):
         gone(server, instance)
     said(f"upgrade {old} to {new}", longest, everything)
     by_hand = rolled_by_hand(tmp_path, f"the same by hand, {old} to {new}", lambda turn: (old, new)) if e2e else []
-    hardly_noticed(longest, e2e, by_hand)
+    hardly_noticed("upgrade", longest, by_hand)
 
 
 def _no_upgrade(api, instance, version, code):
@@ -201,7 +201,7 @@ def test_a_change_of_configuration_loses_no_write(own_server, version, tmp_path,
     said("change of configuration", longest, everything)
     print(f"{len(writer.times)} writes, {len(writer.failures)} tries failed: {writer.failures[:5]}")
     by_hand = rolled_by_hand(tmp_path, "a rolling SIGTERM restart by hand", lambda turn: (version, version)) if e2e else []
-    hardly_noticed(longest, e2e, by_hand)
+    hardly_noticed("change of configuration", longest, by_hand)
 
 
 @pytest.mark.e2e
@@ -249,7 +249,7 @@ def test_a_move_to_other_subnets_loses_no_write(own_server, version, tmp_path, e
     intact(etcd["Endpoint"], certificates, kept)
     said(f"move of {size} member(s) to another subnet", longest, everything)
     print(f"{len(writer.times)} writes, {len(writer.failures)} tries failed: {writer.failures[:5]}")
-    hardly_noticed(longest, e2e)
+    hardly_noticed("move to other subnets", longest)
 
 
 # Lost data.
@@ -293,7 +293,7 @@ def test_a_member_whose_data_is_wiped_is_replaced_and_votes_again(own_server, ve
         settled(server, instance, certificates, version, [1, 2, 3])
         writer.nothing_lost()
         intact(etcd["Endpoint"], certificates, kept)
-        assert took <= 15 or not e2e, f"100 MB, replaced and voting after {took:.1f} s"
+        target(f"a member's data directory is deleted {at_once}", took, 15)
 
 
 def _followers(server, instance, certificates):

@@ -2,7 +2,7 @@
 
 import json
 
-from support.figures import recovered, table
+from support.figures import missed, recovered, table, target
 
 
 def test_the_times_of_one_harm_are_one_row_with_the_worst_gap(tmp_path, monkeypatch):
@@ -18,3 +18,13 @@ def test_the_times_of_one_harm_are_one_row_with_the_worst_gap(tmp_path, monkeypa
         ["a follower is killed", "it serves", "1.50 s (0.50 s to 12 s)", "3", "0.90 s"],
         ["the only member is frozen", "it serves", "190 s", "1", ""],
     ]
+
+
+def test_missed_target_is_reported_and_adds_no_row(tmp_path, monkeypatch):
+    file = tmp_path / "figures"
+    monkeypatch.setenv("CETCD_TEST_FIGURES", str(file))
+    target("a leader is killed", 2.0, 2)
+    target("a member is wiped", 16.0, 15)
+    lines = file.read_text().splitlines()
+    assert missed(lines) == ["target missed: a member is wiped: 16 s, limit 15 s"]
+    assert table(lines)[2:] == []

@@ -10,7 +10,7 @@ from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import ApiError, Sdk
 from support.command import cetcd
 from support.etcd import Client, etcdctl
-from support.figures import recovered
+from support.figures import recovered, target
 from support.life import described, refused
 from support.members import client_url, health, listed, made, member_processes, settled, wipe
 from support.server import Server
@@ -99,7 +99,7 @@ def test_a_quorum_that_is_lost_for_good_is_gone_on_without_where_that_is_set(aut
     assert before > wall - 10
     aside = list((server.data_dir / "runtime/aside" / instance).glob("*")) if (server.data_dir / "runtime/aside").exists() else []
     assert aside == [], "the lost left nothing to be kept"
-    assert took <= 20, f"serving after {took:.1f} s"
+    target(lost_for_good, took, 20)
 
 
 def says_what_it_waits_for_in_both_languages(server, instance):

@@ -6,7 +6,7 @@ import time
 import pytest
 from support.clients import Sdk
 from support.etcd import Client
-from support.figures import recovered
+from support.figures import recovered, target
 from support.life import quiet
 from support.members import made, member_processes, settled
 from support.waiting import until
@@ -50,4 +50,6 @@ def test_a_cluster_whose_members_all_end_or_are_restored_takes_writes_again_with
     recovered(f"a small snapshot is restored in place, {size} members", "a write is acknowledged", replaced, replaced)
     settled(server, instance, certificates, version, [n % 3 + 1 for n in range(size)])
     print(f"{size} members: killed {killed:.2f} s, rebooted {rebooted:.2f} s, restored {replaced:.2f} s")
-    assert killed <= 4 and rebooted <= 5 and replaced <= (4 if size == 3 else 5)
+    target(f"all {size} members are killed", killed, 4)
+    target(f"a reboot with {size} members", rebooted, 5)
+    target(f"a restore with {size} members", replaced, 4 if size == 3 else 5)

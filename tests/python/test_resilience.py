@@ -9,7 +9,7 @@ import grpc
 import pytest
 from support.clients import ApiError, Sdk
 from support.etcd import Client
-from support.figures import recovered
+from support.figures import recovered, target
 from support.life import creation, credentials_of, described, follow_creation, nothing_left, wait_until_gone, wait_until_running
 from support.members import client_url, made, member_processes, one_cluster
 from support.waiting import until
@@ -160,7 +160,7 @@ def test_no_write_fails_while_serve_is_killed_and_started_again(own_server, vers
 @pytest.mark.e2e
 @pytest.mark.alone
 @pytest.mark.parametrize("role", ["follower", "leader"])
-def test_a_killed_member_is_healthy_again_within_two_seconds_and_no_write_is_lost(own_server, version, tmp_path, chance, e2e, role):
+def test_a_killed_member_is_healthy_again_and_no_write_is_lost(own_server, version, tmp_path, chance, e2e, role):
     server, api = own_server, Sdk(own_server)
     # Two kills of each cluster: who ends a third time within its first minute is started after a pause that grows.
     for turn in range(5 if e2e else 1):
@@ -174,7 +174,7 @@ def test_a_killed_member_is_healthy_again_within_two_seconds_and_no_write_is_los
                 recovered(f"a {role} is killed", "it answers a linearizable read", times[-1], writer.gap)
         nothing_lost(writer, certificates)
         print(f"it answered after {times} s; {len(writer.failed)} writes were not acknowledged meanwhile")
-        assert max(times) <= HEALTHY_WITHIN, f"seconds from kill -9 of the {role} to its own linearizable read: {times}"
+        target(f"a {role} is killed", max(times), HEALTHY_WITHIN)
         until("all members are Running", lambda instance=instance: {m["Status"] for m in described(api, instance)["Members"]} == {"Running"})
         one_cluster(server, instance, 3, certificates)
         api.extension("DeleteEtcdInstance", {"InstanceId": instance})

@@ -8,6 +8,7 @@ import pytest
 from support.changes import tasks_of, until_idle
 from support.clients import Sdk
 from support.etcd import Client, etcdctl
+from support.figures import target
 from support.life import described, refused
 from support.members import health, made, member_processes
 from support.waiting import until
@@ -95,7 +96,7 @@ def test_a_full_database_takes_writes_again_within_seconds_of_a_deletion_each_ti
         until("it takes writes", writes, 60, 0.1)
         took = time.monotonic() - begun
         print(f"turn {turn}: writes again {took:.1f} s after the deletion")
-        assert took < 25
+        target("a full database accepts writes after a deletion", took, 25)
     fill()
     api.extension("ModifyEtcdSettings", {"InstanceId": instance, "DiskSize": 2})
     until("it takes writes with more storage", writes, 90, 0.1)

@@ -9,11 +9,13 @@ import grpc
 
 from .disk import Disk
 from .etcd import Client
+from .figures import target
 from .life import described, refused
 from .waiting import until
 
 KEYS = 5000  # so many that all of them fit into one answer
 GIVEN_UP_AFTER = 2.0  # seconds for one try of a write
+STALLED = 5.0  # seconds without an acknowledged write
 
 
 def tasks_of(api, instance, state=None):
@@ -51,8 +53,7 @@ def change(api, instance, action, params, kind, word, second=None, patience=90):
         shown = described(api, instance)["Status"]
         task, = api.call("DescribeEtcdTasks", {"TaskID": mine[0]["TaskID"]})["Tasks"]
         assert task["LifeState"] in ("process", "done"), task
-        # `abnormal` where clients wait for longer than a planned pause may take, as on a busy machine.
-        assert shown in (word, "abnormal") or task["LifeState"] == "done", f"{shown} while the task {kind} is under way"
+        assert shown == word or task["LifeState"] == "done", f"{shown} while the task {kind} is under way"
         return task["LifeState"] == "done"
 
     until(f"{action} {params} is done", over, patience, 0.05)
@@ -179,14 +180,15 @@ def said(what, longest, everything=()):
     print(line)
 
 
-def hardly_noticed(longest, e2e, by_hand=()):
-    """A client waits half a second at most over a planned change, ever, and a tenth at the 99th percentile of its runs; on a
-    machine so slow that half of the rolling restarts `by_hand` take longer, no longer than that half.
-    The short form runs beside other tests: there it only has to go on."""
+def hardly_noticed(what, longest, by_hand=()):
+    """Checks that a planned change never stalls a client, and records the targets for `make recovery`.
+
+    The targets are 0.5 s for the longest gap and 0.1 s for the 99th percentile. On a machine where rolling restarts `by_hand`
+    take longer, their median replaces the 0.1 s."""
     ordered = sorted(longest)
-    assert ordered[-1] <= (0.5 if e2e else 5.0), ordered
-    limit = max(0.1, statistics.median(by_hand or [0]))
-    assert not e2e or _p99(ordered) <= limit, (limit, ordered)
+    assert ordered[-1] <= STALLED, f"{what}: no write was acknowledged for {ordered[-1]:.1f} s"
+    target(f"{what}: longest gap between writes", ordered[-1], 0.5)
+    target(f"{what}: 99th percentile of the longest gaps", _p99(ordered), max(0.1, statistics.median(by_hand or [0])))
 
 
 def _p99(ordered):

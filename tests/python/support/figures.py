@@ -11,10 +11,24 @@ def recovered(what, until, seconds, gap=None):
     """Tells that `until` came about so many seconds after `what`. `gap` is the longest time, in seconds, that a client
     of the endpoint was without an acknowledged write meanwhile."""
     print(f"{what}: {until} after {seconds:.2f} s" + ("" if gap is None else f", longest gap {gap * 1000:.0f} ms"))
-    file = os.environ.get("CETCD_TEST_FIGURES")
-    if file:
+    _record({"what": what, "until": until, "seconds": seconds, "gap": gap})
+
+
+def target(what, seconds, limit):
+    """Records a timing with its limit. Only `make recovery` judges it, because a busy machine says nothing about speed."""
+    _record({"what": what, "seconds": seconds, "limit": limit})
+
+
+def _record(figure):
+    if file := os.environ.get("CETCD_TEST_FIGURES"):
         with open(file, "a", encoding="utf-8") as lines:
-            lines.write(json.dumps({"what": what, "until": until, "seconds": seconds, "gap": gap}) + "\n")
+            lines.write(json.dumps(figure) + "\n")
+
+
+def missed(lines):
+    """One message for each timing that exceeded its limit."""
+    targets = [line for line in map(json.loads, lines) if "limit" in line]
+    return [f"target missed: {one['what']}: {_time(one['seconds'])}, limit {_time(one['limit'])}" for one in targets if one["seconds"] > one["limit"]]
 
 
 def _time(seconds):
@@ -30,7 +44,8 @@ def table(lines):
     """The lines as a table of Markdown: what happened and what was waited for in the order in which they came first."""
     rows = {}
     for line in map(json.loads, lines):
-        rows.setdefault((line["what"], line["until"]), []).append(line)
+        if "until" in line:
+            rows.setdefault((line["what"], line["until"]), []).append(line)
     shown = [("what happens", "until", "median (all)", "times", "clients were without, at most")]
     for (what, until), found in rows.items():
         gaps = [one["gap"] for one in found if one["gap"] is not None]
@@ -42,4 +57,6 @@ def table(lines):
 
 
 if __name__ == "__main__":
-    print("\n".join(table(Path(sys.argv[1]).read_text(encoding="utf-8").splitlines())))
+    recorded = Path(sys.argv[1]).read_text(encoding="utf-8").splitlines()
+    print("\n".join(table(recorded)))
+    sys.exit("\n".join(missed(recorded)) or None)
