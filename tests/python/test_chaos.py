@@ -18,6 +18,7 @@ from support.waiting import until
 
 ROUNDS = 3
 FAULTS = ("nothing", "kill", "freeze", "serve", "cut")
+COMPACTION = {"AutoCompactionSettings": {"AutoCompactionMode": "revision", "AutoCompactionRetention": "1000000"}}
 
 
 class Trouble:
@@ -83,9 +84,8 @@ def versions_on_the_way():
 class Day:
     """What an instance goes through in one round."""
 
-    def __init__(self, server, tmp_path, cut, chance):
-        self.server, self.tmp_path, self.chance = server, tmp_path, chance
-        self.way = versions_on_the_way()
+    def __init__(self, server, tmp_path, cut, chance, way):
+        self.server, self.tmp_path, self.chance, self.way = server, tmp_path, chance, way
         self.instance, etcd, certificates = made(server, self.way[0], tmp_path, 1, SubnetIds=SUBNETS)
         self.endpoint = etcd["Endpoint"]
         self.trouble = Trouble(server, self.instance, cut, chance)
@@ -99,7 +99,7 @@ class Day:
             ("ModifyEtcdAttribute", {"Password": "of-this-chaos", "EnableAuth": True}),
             ("DisableEtcdAuth", {}),
             ("ModifyEtcdAttribute", {"SubnetIds": SUBNETS[1:]}),
-            ("ModifyEtcdConfiguration", {"AutoCompactionSettings": {"AutoCompactionMode": "revision", "AutoCompactionRetention": "1000000"}}),
+            ("ModifyEtcdConfiguration", COMPACTION),
             ("RotateEtcdCredentials", {"OverlapSeconds": 3600}),
             ("ResizeEtcdInstance", {"Size": 5}),
         ]
@@ -115,6 +115,20 @@ class Day:
                 yield "UpgradeEtcdInstance", {"EtcdVersion": self.way[at]}
             yield from some
         yield "ResizeEtcdInstance", {"Size": 3}
+
+    def long_form(self):
+        """Every change, each with a random fault."""
+        faults = []
+        for action, params in self.asks():
+            faults = faults or self.chance.sample(FAULTS, len(FAULTS))
+            yield action, params, faults.pop()
+
+    def short_form(self):
+        """One change for each kind of fault."""
+        yield "ResizeEtcdInstance", {"Size": 3}, "serve"
+        yield "ModifyEtcdConfiguration", COMPACTION, "freeze"
+        yield "ModifyEtcdAttribute", {"SubnetIds": SUBNETS[1:]}, "cut"
+        yield "UpgradeEtcdInstance", {"EtcdVersion": self.way[-1]}, "kill"
 
     def change(self, action, params, fault):
         begun = time.monotonic()
@@ -173,17 +187,14 @@ class Day:
 @pytest.mark.e2e
 @pytest.mark.timeout(1800)
 def test_no_fault_amid_any_change_loses_or_reorders_what_was_acknowledged(cut_server, cut, tmp_path, chance, e2e):
-    if not e2e:
-        pytest.skip("minutes: tests/run --e2e -k chaos")
-    for turn in range(ROUNDS):
-        day = Day(cut_server, tmp_path / str(turn), cut, chance)
+    way = versions_on_the_way() if e2e else versions_on_the_way()[-2:]
+    for turn in range(ROUNDS if e2e else 1):
+        day = Day(cut_server, tmp_path / str(turn), cut, chance, way)
         print(f"round {turn}: {' '.join(day.way)}")
         with day.recorded as recorded:
-            faults = []
-            for action, params in day.asks():
-                faults = faults or chance.sample(FAULTS, len(FAULTS))
+            for action, params, fault in day.long_form() if e2e else day.short_form():
                 recorded.next_part()
-                day.change(action, params, faults.pop())
+                day.change(action, params, fault)
                 if action == "RotateEtcdCredentials":
                     day.new_credentials()
             recorded.next_part()
