@@ -1,7 +1,7 @@
 # Every target is a script in scripts/: read that one. `make` alone says what there is.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down test e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist docs
+.PHONY: help up down check test e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 
@@ -18,7 +18,10 @@ up:  ## build, serve in the background, make a three-member cluster, write and r
 down:  ## delete the clusters, stop everything, remove the data
 	@scripts/down
 
-test:  ## every test: the crates' own, then the official clients against the built server
+check: lint  ## lint and the fast tests; run it before each commit
+	@scripts/test --fast
+
+test:  ## the Rust tests, then the official clients against the built server (see tests/README.md)
 	@scripts/test
 
 e2e:  ## only the official clients against the built server, in their long forms
@@ -51,7 +54,7 @@ bench:  ## measure against hand-started etcd, bare hyper, direct connections and
 scale:  ## measure a service with 1,000 and 10,000 instances of simulated members
 	@scripts/scale
 
-recovery:  ## measure how long it takes until all is well again, and keep it in docs/recovery-times.md
+recovery:  ## time recoveries and planned changes against their targets, and update the page of recovery times
 	@scripts/recovery
 
 sim:  ## 100,000 seeded lives of instances against the real controller and planner

@@ -14,7 +14,7 @@ os.environ["NO_PROXY"] = os.environ["no_proxy"] = "127.0.0.0/8,127.0.0.1,localho
 
 pytest.register_assert_rewrite("support")
 
-from support import durations, thrift  # noqa: E402  (after the line above, which must come first)
+from support import durations, skips, thrift  # noqa: E402  (after the line above, which must come first)
 from support.server import Server, version_to_test  # noqa: E402
 
 SEED = int(os.environ.get("CETCD_TEST_SEED") or random.SystemRandom().randrange(2**32))
@@ -51,10 +51,25 @@ def pytest_collection_modifyitems(config, items):
     items.sort(key=lambda item: seconds[together[item]], reverse=True)
 
 
+def _fail_if_unexpectedly_skipped(report):
+    """Turns a skip or an expected failure into a failure if CI does not allow it."""
+    if report.skipped:
+        reason = report.wasxfail if hasattr(report, "wasxfail") else report.longrepr[2].removeprefix("Skipped: ")
+        if error := skips.objection(report.nodeid, reason):
+            report.outcome, report.longrepr = "failed", error
+            vars(report).pop("wasxfail", None)
+    return report
+
+
 @pytest.hookimpl(wrapper=True)
+def pytest_make_collect_report():
+    return _fail_if_unexpectedly_skipped((yield))
+
+
+@pytest.hookimpl(wrapper=True, tryfirst=True)
 def pytest_runtest_makereport(item):
     """Shows the end of the server's log beside a failure."""
-    report = yield
+    report = _fail_if_unexpectedly_skipped((yield))
     if report.failed:
         for value in getattr(item, "funcargs", {}).values():
             if isinstance(value, Server):

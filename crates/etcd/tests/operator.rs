@@ -2,6 +2,8 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, missing_docs)]
 
+#[path = "support/skip.rs"]
+mod skip;
 mod support;
 
 use std::{
@@ -481,8 +483,7 @@ async fn a_quiet_member_from_before_3_6_starts_as_3_7_once_its_log_was_aged() {
     let [Some(old), Some(middle), Some(new)] =
         [5, 6, 7].map(|minor| all.iter().find(|version| version.minor == minor).cloned())
     else {
-        eprintln!("skipped: etcd 3.5, 3.6 and 3.7 are not all there");
-        return;
+        return skip::because("needs etcd 3.5, 3.6 and 3.7; run `make versions`");
     };
     let (mut all, control_plane) = specs(&old, 1, true);
     let mut spec = all.remove(0);

@@ -1,6 +1,9 @@
 //! The behaviour of every store, on a real etcd; and what only a store behind a network can meet.
 #![allow(clippy::unwrap_used, missing_docs)]
 
+#[path = "../../etcd/tests/support/skip.rs"]
+mod skip;
+
 use std::{
     path::{Path, PathBuf},
     process::Stdio,
@@ -59,10 +62,13 @@ async fn relay(socket: PathBuf, loses_answers: Arc<AtomicBool>) -> String {
     address
 }
 
-/// `None` where this machine has no etcd.
+/// Reports the test as skipped and returns `None` if etcd is not installed.
 async fn etcd() -> Option<Etcd> {
-    let versions = versions::Versions::new(versions::Options::new(versions::default_versions_dir()?));
-    let binaries = versions.binaries(versions.installed().first()?)?;
+    let versions = versions::default_versions_dir().map(|dir| versions::Versions::new(versions::Options::new(dir)));
+    let Some(binaries) = versions.and_then(|versions| versions.binaries(versions.installed().first()?)) else {
+        skip::because("needs etcd; run `make versions`");
+        return None;
+    };
     let dir = tempfile::tempdir().unwrap();
     let process = start(&binaries.etcd, dir.path());
     let (socket, loses_answers) = (dir.path().join("client:0"), Arc::default());

@@ -81,7 +81,8 @@ macro_rules! behaviour_suite {
         $(
             #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
             async fn $name() {
-                let Some(fixture) = ($fixture)().await else { return eprintln!("skipped: this machine lacks the backend") };
+                // A fixture that returns `None` has reported the skip.
+                let Some(fixture) = ($fixture)().await else { return };
                 $crate::suite::$name(&fixture).await;
             }
         )+
