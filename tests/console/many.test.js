@@ -95,6 +95,23 @@ test('five hundred instances are listed, found and turned over while scripts res
   await page.context().close();
 });
 
+test('an instance is not shown as healthy once the service stops answering', async () => {
+  const page = await visit();
+  let isDown = false;
+  const unavailable = { Response: { Error: { Code: 'ServiceUnavailable', Message: 'The metadata store does not answer.' }, RequestId: '0' } };
+  await page.route(`${ORIGIN}/`, (route) => (isDown ? route.fulfill({ json: unavailable }) : answer(route)));
+  await signIn(page, '/instances');
+  const troubles = page.locator('[data-trouble]');
+  await troubles.first().waitFor();
+  isDown = true;
+  await page.evaluate(() => document.dispatchEvent(new Event('visibilitychange', { bubbles: true })));
+  await page.getByText('The metadata store does not answer.').waitFor();
+  await troubles.first().waitFor({ state: 'detached' });
+  const unknown = page.locator('tbody tr').filter({ has: page.locator('span.quiet', { hasText: '–' }) });
+  assert.equal(await unknown.count(), await page.locator('tbody tr').count());
+  await page.context().close();
+});
+
 test('the first page is small', async () => {
   const page = await visit();
   await signIn(page, '/instances');

@@ -60,6 +60,8 @@ ALERTS = {
     "EtcdFragmented": ([steady("etcd_mvcc_db_total_size_in_bytes", MEMBER, (10**9, 1700)),
                         gauge("etcd_mvcc_db_total_size_in_use_in_bytes", 10**9, 10**8, minutes=1600)], 9 + 26 * 60, 1600, 1620),
     "CetcdDown": ([gauge("up", 1, 0, 'job="cetcd",instance="cetcd"')], 9, 15, 35),
+    # One replica never leads. The other stops leading for twenty minutes.
+    "CetcdNoLeader": ([gauge("cetcd_leader", 1, 0, 'job="cetcd",instance="a"'), steady("cetcd_leader", 'job="cetcd",instance="b"', (0, 90))], 9, 15, 35),
     "CetcdStoreNotWritable": ([gauge("cetcd_store_writable", 1, 0, 'job="cetcd",instance="cetcd"')], 9, 15, 35),
     # Due at the first minute; an hour and five minutes later it is told, and made up for after eighty.
     "CetcdBackupOverdue": ([steady("cetcd_backup_due_timestamp_seconds", 'instance="etcd-1"', (0, 80), (10**6, 60))], 60, 75, 85),

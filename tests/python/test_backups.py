@@ -451,9 +451,7 @@ def test_backups_outlive_their_instance_and_make_a_new_one(own_server, version, 
     api.extension("DeleteEtcdInstance", {"InstanceId": instance})
     wait_until_gone(api, instance)
     assert [s["Name"] for s in api.call("DescribeEtcdSnapshots", {"InstanceId": instance})["Snapshots"]] == ["last"]
-    target = {"Name": "again", "VpcId": "vpc-abcd1234", "ServiceSubnetId": "subnet-abcd1234", "SubnetIds": ["subnet-abcd1234"], "Size": 1}
-    refused("MissingParameter", lambda: api.extension("RestoreEtcdSnapshot", {"InstanceId": instance, "SnapshotName": "last", "NewInstance": {"Name": "again"}}))
-    new = restored(api, {"InstanceId": instance, "SnapshotName": "last", "NewInstance": target})
+    new = restored(api, {"InstanceId": instance, "SnapshotName": "last", "NewInstance": {"Name": "again"}})
     with Client(described(api, new)["Endpoint"], credentials_of(api, new, tmp_path / "again")) as client:
         assert client.get("kept/a") == "still here"
     for name in ("last",):

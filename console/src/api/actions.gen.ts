@@ -19,6 +19,7 @@ import type {
   EtcdCertificate,
   EtcdCondition,
   EtcdCredential,
+  EtcdDeletedInstance,
   EtcdEvent,
   EtcdHealthSummary,
   EtcdKey,
@@ -503,6 +504,17 @@ export interface DescribeEtcdCredentialsResponse {
   RequestId: string
 }
 
+export interface DescribeEtcdDeletedInstancesRequest {
+  Offset?: number | null
+  Limit?: number | null
+}
+
+export interface DescribeEtcdDeletedInstancesResponse {
+  Instances: EtcdDeletedInstance[]
+  TotalCount: number
+  RequestId: string
+}
+
 export interface DescribeEtcdEventsRequest {
   InstanceId: string
   Filters?: Filter[] | null
@@ -524,6 +536,8 @@ export interface DescribeEtcdHealthResponse {
   Healthy: boolean
   Conditions?: EtcdCondition[] | null
   Activity?: EtcdActivity | null
+  StaleSince?: string | null
+  DataLost: boolean
   RequestId: string
 }
 
@@ -1281,6 +1295,17 @@ export interface RotateEtcdCredentialsResponse {
   RequestId: string
 }
 
+export interface ScanEtcdBackupsRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface ScanEtcdBackupsResponse {
+  Registered: string[]
+  Unreadable: string[]
+  RequestId: string
+}
+
 export interface SetEtcdKeyRequest {
   InstanceId: string
   Key: string
@@ -1448,6 +1473,7 @@ export interface Actions {
   DescribeEtcdConfiguration: { request: DescribeEtcdConfigurationRequest; response: DescribeEtcdConfigurationResponse }
   DescribeEtcdCreatingProgress: { request: DescribeEtcdCreatingProgressRequest; response: DescribeEtcdCreatingProgressResponse }
   DescribeEtcdCredentials: { request: DescribeEtcdCredentialsRequest; response: DescribeEtcdCredentialsResponse }
+  DescribeEtcdDeletedInstances: { request: DescribeEtcdDeletedInstancesRequest; response: DescribeEtcdDeletedInstancesResponse }
   DescribeEtcdEvents: { request: DescribeEtcdEventsRequest; response: DescribeEtcdEventsResponse }
   DescribeEtcdHealth: { request: DescribeEtcdHealthRequest; response: DescribeEtcdHealthResponse }
   DescribeEtcdHealthSummary: { request: DescribeEtcdHealthSummaryRequest; response: DescribeEtcdHealthSummaryResponse }
@@ -1517,6 +1543,7 @@ export interface Actions {
   RevokeEtcdCertificate: { request: RevokeEtcdCertificateRequest; response: RevokeEtcdCertificateResponse }
   RevokeEtcdLease: { request: RevokeEtcdLeaseRequest; response: RevokeEtcdLeaseResponse }
   RotateEtcdCredentials: { request: RotateEtcdCredentialsRequest; response: RotateEtcdCredentialsResponse }
+  ScanEtcdBackups: { request: ScanEtcdBackupsRequest; response: ScanEtcdBackupsResponse }
   SetEtcdKey: { request: SetEtcdKeyRequest; response: SetEtcdKeyResponse }
   SetEtcdRole: { request: SetEtcdRoleRequest; response: SetEtcdRoleResponse }
   SetEtcdUser: { request: SetEtcdUserRequest; response: SetEtcdUserResponse }

@@ -93,7 +93,9 @@ export function useHealth(id: string) {
 
 /** How one instance is, or every one, in a line each. No record changes when a disk fills, so no stream reports it. */
 export function useSummaries(id?: string) {
-  return useRead('DescribeEtcdHealthSummary', id ? { InstanceIds: [id] } : {}, { interval: 2000 }).data?.Instances
+  const read = useRead('DescribeEtcdHealthSummary', id ? { InstanceIds: [id] } : {}, { interval: 2000 })
+  // After a failed refresh the last answer is out of date, and must not show an instance as healthy.
+  return read.error ? undefined : read.data?.Instances
 }
 
 /** What the members of an instance run with. */

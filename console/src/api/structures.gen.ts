@@ -166,6 +166,12 @@ export interface EtcdCredential {
   Key?: string | null
 }
 
+export interface EtcdDeletedInstance {
+  InstanceId: string
+  Name?: string | null
+  LastBackupAt?: string | null
+}
+
 export interface EtcdEvent {
   EventId: string
   Time: string
@@ -186,6 +192,7 @@ export interface EtcdHealthSummary {
   NextCommand: string
   LastBackupAt?: string | null
   DatabaseSize?: number | null
+  StaleSince?: string | null
 }
 
 export interface EtcdKey {

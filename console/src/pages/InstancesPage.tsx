@@ -53,7 +53,7 @@ export function InstancesPage() {
           {t('instances.create')}
         </Link>
       </div>
-      {instances.error && !all && <Failure error={instances.error} retry={() => void instances.refetch()} />}
+      {instances.error && <Failure error={instances.error} retry={() => void instances.refetch()} />}
       {instances.isPending && <Waiting />}
       {all?.length === 0 && (
         <Empty

@@ -21,6 +21,7 @@ const MEMBER: Record<string, Tone> = {
   Pending: 'busy',
   Unhealthy: 'bad',
   Stopped: 'idle',
+  Unknown: 'warn',
 }
 const STATE: Record<string, Tone> = {
   process: 'busy',

@@ -141,6 +141,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let members: Arc<dyn LiveMembers> = Arc::clone(&live) as _;
     let monitor = monitor(&base, Arc::clone(&members), &mut registry);
     monitor.heed(state.trouble());
+    monitor.follow_leadership(Arc::clone(&world.leadership));
     registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
@@ -160,6 +161,9 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let address = listener.local_addr()?;
     let presented = Presented::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
     let tls = presented.as_ref().map(Presented::server_config).transpose()?;
+    if let Err(error) = settings::record::write(&base.dir, &base.sealer, &base.settings, |n| std::env::var(n).ok()) {
+        tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");
+    }
     let url = announce(&base.dir, address, tls.is_some())?;
     let reached = {
         let (settings, dir, tls) = (base.settings.clone(), base.dir.clone(), tls.is_some());
@@ -378,6 +382,7 @@ fn service(
         images: settings.kubernetes.images.keys().rev().cloned().collect(),
         members,
         clusters,
+        storage: Arc::new(crate::storage::Listing(Arc::clone(&backups))),
         transfers: Arc::new(move |what| {
             let progress = backups.transferred(what)?;
             Some(Transferred { bytes: progress.done(), expected: progress.total() })

@@ -16,6 +16,7 @@ mod log;
 mod maintenance;
 mod monitor;
 mod prometheus;
+pub mod record;
 mod recovery;
 mod runtime;
 mod store;
@@ -46,7 +47,7 @@ pub use self::{
     internet::Internet,
     kubernetes::Kubernetes,
     limits::Limits,
-    load::{Flags, load},
+    load::{Flags, load, load_over},
     log::Log,
     maintenance::Maintenance,
     monitor::Monitor,
@@ -125,6 +126,9 @@ pub struct Settings {
     pub console: Console,
     /// The service's own log.
     pub log: Log,
+    /// The TOML that these settings were read from.
+    #[serde(skip)]
+    source: record::Source,
 }
 
 impl Default for Settings {
@@ -159,6 +163,7 @@ impl Default for Settings {
             identity: Identity::default(),
             console: Console::default(),
             log: Log::default(),
+            source: record::Source::default(),
         }
     }
 }

@@ -4,9 +4,10 @@ use std::{path::Path, sync::Arc};
 
 use anyhow::{Context, Result};
 use cetcd_backup::{Location, ObjectStore, store};
-use cetcd_controller::backups::{StorageDependencies, StoredBackups};
-use cetcd_core::clock::SystemClock;
+use cetcd_controller::backups::{Backups, StorageDependencies, StoredBackups};
+use cetcd_core::{InstanceId, backup::Snapshot, clock::SystemClock};
 use cetcd_etcd::client::LiveAdmin;
+use cetcd_gateway::service::StoredSnapshots;
 use cetcd_store::{Store, seal::Sealer};
 use secrecy::ExposeSecret;
 
@@ -63,4 +64,14 @@ pub fn backups(
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),
     }))
+}
+
+/// Backup storage as the API's handlers read it.
+pub struct Listing(pub Arc<StoredBackups>);
+
+#[async_trait::async_trait]
+impl StoredSnapshots for Listing {
+    async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, String> {
+        self.0.stored(instance, bucket).await.map_err(|error| error.to_string())
+    }
 }

@@ -317,6 +317,7 @@ async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
     world.admin.forget(id);
     world.members.forget(id).await?;
     let kept = forget_snapshots(world, &subject.instance.value).await?;
+    restore::leave_outline(world, &subject.instance.value).await?;
     let mut txn = subject
         .unless_changed()
         .delete(records::instance_key(id))

@@ -20,7 +20,7 @@ use std::path::PathBuf;
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Contents, RestoreTestReport, Snapshot},
+    backup::{Contents, Outline, RestoreTestReport, Snapshot},
 };
 use cetcd_etcd::{Login, admin::Target};
 use cetcd_runtime::Software;
@@ -87,6 +87,8 @@ pub struct Source {
     pub version: EtcdVersion,
     /// The size of its database in bytes, which the snapshot will have, about.
     pub database_bytes: u64,
+    /// The instance's name and settings, which are stored with the snapshot.
+    pub outline: Outline,
 }
 
 /// Why object storage, or the member, did not do it. In words for the owner of the instance: without secrets.

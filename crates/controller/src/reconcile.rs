@@ -155,10 +155,12 @@ impl Reconciler {
             Ok(status) => {
                 self.unrecorded.recorded();
                 self.shown.recorded(&self.id, &status.value);
+                self.shown.observed(&self.id, status.revision);
                 status
             }
             Err(Error::Unrecorded { status: next, source }) => {
                 self.shown.unrecorded(&self.id, *next);
+                self.shown.observed(&self.id, status.revision);
                 // What the records say already may be brought back; everything else waits until it can be recorded.
                 if !matches!(&decision.step, Step::Act(action) if action.needs_no_record()) {
                     return Err(source.into());

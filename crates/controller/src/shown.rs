@@ -25,6 +25,13 @@ impl Shown {
         }
     }
 
+    /// The instance was observed. The view shows the result from `revision` on.
+    pub(crate) fn observed(&self, id: &InstanceId, revision: u64) {
+        if let Some(view) = &self.view {
+            view.note_observation(id, revision);
+        }
+    }
+
     /// The store has `status`. Where that is what it had before, no watch tells the view.
     pub(crate) fn recorded(&mut self, id: &InstanceId, status: &Status) {
         if std::mem::take(&mut self.differs)

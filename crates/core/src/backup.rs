@@ -8,6 +8,7 @@
 //! ```
 
 pub mod health;
+mod outline;
 pub mod plan;
 pub mod policy;
 mod restore_test;
@@ -16,6 +17,7 @@ pub mod snapshot;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use outline::Outline;
 pub use policy::{Policy, Tiers};
 pub use restore_test::{RestoreFindings, RestoreTest};
 pub use snapshot::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState};

@@ -16,6 +16,9 @@ use crate::{
     window::OwnWindow,
 };
 
+/// The number of members if none is requested.
+pub const DEFAULT_SIZE: u8 = 3;
+
 /// An instance as its owner wants it. Stored as one record, changed only by the API.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Instance {

@@ -175,6 +175,11 @@ impl QuorumLoss {
         self.listed && together < quorum(self.voters)
     }
 
+    /// Whether every voter is confirmed to have no data, so that only a snapshot can bring the cluster back.
+    pub fn is_total(&self) -> bool {
+        !self.lost.is_empty() && self.survivors.is_empty() && self.unresponsive.is_empty()
+    }
+
     /// Whether the only member that ever had a vote survives, and waits for members that a person added and never
     /// started: it holds all that was ever acknowledged.
     pub fn costs_nothing(&self) -> bool {

@@ -16,8 +16,15 @@ impl Monitor {
     /// Every condition of the instance at `now`. Before the controller's first observation nothing is known.
     pub fn all_conditions(&self, instance: &Instance, now: Timestamp) -> Vec<Condition> {
         let (id, view) = (&instance.id, self.view());
+        // Read first: once an observation counts, the view has its result.
+        let staleness = self.staleness(id);
         let status = view.status(id);
         let mut conditions = status.as_ref().map_or_else(Vec::new, |status| status.conditions.clone());
+        if let Some((since, why)) = staleness {
+            // A problem stays listed until it is seen to be over. A passed check is unknown by now.
+            conditions.retain(|condition| !condition.holds);
+            condition::set(&mut conditions, ConditionKind::MembersObserved, false, why, since);
+        }
         if let Some(trouble) = self.trouble() {
             let reason = Reason::words(&trouble.reason).and(Fact::MembersStillRestart);
             condition::set(&mut conditions, ConditionKind::Reconciled, false, reason, trouble.since);

@@ -10,9 +10,14 @@ use cetcd_core::{
     Clock, Instance, InstanceId, Status,
     condition::Condition,
     disk::LowWatermark,
+    epoch::Leadership,
+    reason::Fact,
     status::{MemberRecord, Phase},
 };
-use cetcd_store::{sqlite::Trouble, view::View};
+use cetcd_store::{
+    sqlite::Trouble,
+    view::{Stale, View},
+};
 use futures::{StreamExt, stream};
 use jiff::Timestamp;
 use tokio::sync::watch;
@@ -74,6 +79,7 @@ pub struct Monitor {
     options: Options,
     watched: Mutex<BTreeMap<InstanceId, Watched>>,
     trouble: OnceLock<watch::Receiver<Option<Trouble>>>,
+    leadership: OnceLock<Arc<dyn Leadership>>,
     disks: Mutex<Vec<Disk>>,
 }
 
@@ -97,6 +103,7 @@ impl Monitor {
             options,
             watched: Mutex::default(),
             trouble: OnceLock::new(),
+            leadership: OnceLock::new(),
             disks: Mutex::default(),
         })
     }
@@ -105,6 +112,24 @@ impl Monitor {
     pub fn heed(&self, trouble: watch::Receiver<Option<Trouble>>) {
         // The second call brings the same value.
         let _ = self.trouble.set(trouble);
+    }
+
+    /// Makes conditions report a status that no controller keeps up to date. Only the first call counts.
+    pub fn follow_leadership(&self, leadership: Arc<dyn Leadership>) {
+        let _ = self.leadership.set(leadership);
+    }
+
+    /// Since when the recorded status of the instance may be out of date, and why. `None` if it is current.
+    pub fn staleness(&self, id: &InstanceId) -> Option<(Timestamp, Fact)> {
+        let leadership = self.leadership.get()?;
+        self.view.status(id)?;
+        let leads = leadership.epoch().is_some();
+        // A replica that cannot reach the store does not learn that the leader is gone.
+        let cut_off = self.trouble().filter(|_| !leads).map(|trouble| Stale::Unobserved(trouble.since));
+        Some(match self.view.staleness(id, leads).or(cut_off)? {
+            Stale::NoLeader(since) => (since, Fact::NoControlPlaneLeads { since }),
+            Stale::Unobserved(since) => (since, Fact::NotObservedSince { since }),
+        })
     }
 
     /// Why the store takes no changes, while it does not.

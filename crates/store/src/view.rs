@@ -1,11 +1,12 @@
 //! The in-memory view: every record that Describe answers from, fed by the store's watch, so that a read
 //! costs no I/O. A writer that reads its own write waits for its revision.
 
+mod freshness;
 mod tasks;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
-    sync::{Arc, RwLock, RwLockReadGuard},
+    sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard},
     time::Duration,
 };
 
@@ -18,9 +19,11 @@ use futures::FutureExt;
 use jiff::Timestamp;
 use tokio::sync::{broadcast, watch};
 
-use self::tasks::Tasks;
+pub use self::freshness::{Backlog, Stale};
+use self::{freshness::Freshness, tasks::Tasks};
 use crate::{
     Entry, Error, Event, EventKind, Result, Selection, Store,
+    election::LEADER,
     records::{
         self, EVENTS, INSTANCES, POLICIES, PROMETHEUS, PROMETHEUS_STATUS, Record, SECRETS, SNAPSHOTS, STATUS,
         SnapshotPolicy, TASKS,
@@ -31,7 +34,8 @@ use crate::{
 const CHANGES: usize = 1024;
 
 /// What the view is made of. Events, usage and secrets are most of the store, and it needs none of them.
-static SHOWN: [Selection; 8] = [
+static SHOWN: [Selection; 9] = [
+    Selection::Entries(LEADER),
     Selection::Entries(INSTANCES),
     Selection::Entries(STATUS),
     Selection::Entries(TASKS),
@@ -46,6 +50,7 @@ static SHOWN: [Selection; 8] = [
 #[derive(Debug)]
 pub struct View {
     tables: RwLock<Tables>,
+    freshness: Mutex<Freshness>,
     revision: watch::Sender<u64>,
     changes: broadcast::Sender<Change>,
     desired: broadcast::Sender<Desired>,
@@ -106,7 +111,8 @@ impl View {
     pub async fn follow(store: Arc<dyn Store>) -> Result<(Arc<Self>, impl Future<Output = ()> + Send + use<>)> {
         let (revision, changes) = (watch::Sender::new(0), broadcast::Sender::new(CHANGES));
         let desired = broadcast::Sender::new(CHANGES);
-        let view = Arc::new(Self { tables: RwLock::default(), revision, changes, desired });
+        let view =
+            Arc::new(Self { tables: RwLock::default(), freshness: Mutex::default(), revision, changes, desired });
         let mut watch = view.reload(&store).await?;
         let followed = Arc::clone(&view);
         let follow = async move {
@@ -149,6 +155,7 @@ impl View {
     async fn reload(&self, store: &Arc<dyn Store>) -> Result<crate::Watch> {
         let all = store.select(&SHOWN).await?;
         let mut tables = Tables { accounts_revision: all.revision, ..Tables::default() };
+        self.freshness().reload(&all.entries);
         // Each is dropped once it is read, so that the store is not in memory twice.
         for entry in all.entries {
             tables.put(&entry);
@@ -184,8 +191,14 @@ impl View {
                 let cluster = |tables: &Tables| about.as_ref().and_then(|id| tables.status.get(id)?.value.cluster_id);
                 let before = cluster(&tables);
                 match &event.kind {
-                    EventKind::Put(entry) => tables.put(entry),
-                    EventKind::Delete { key } => tables.delete(key),
+                    EventKind::Put(entry) => {
+                        tables.put(entry);
+                        self.freshness().changed(&entry.key, Some(entry));
+                    }
+                    EventKind::Delete { key } => {
+                        tables.delete(key);
+                        self.freshness().changed(key, None);
+                    }
                 }
                 if cluster(&tables) != before {
                     desired.extend(about.clone().map(Desired::Backups));
@@ -248,6 +261,10 @@ impl View {
         let mut reached = self.revision.subscribe();
         // The sender lives as long as `self`, so waiting cannot fail.
         let _ = reached.wait_for(|now| *now >= revision).await;
+    }
+
+    fn freshness(&self) -> MutexGuard<'_, Freshness> {
+        self.freshness.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     fn read(&self) -> RwLockReadGuard<'_, Tables> {

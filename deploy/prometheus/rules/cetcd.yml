@@ -32,6 +32,14 @@ groups:
           summary: "cetcd is not responding."
           description: "Clusters keep serving, but they are not being repaired, backed up or changed. Check the service's log, and start `cetcd serve` again."
           runbook: "docs/runbooks.md#cetcddown"
+      - alert: CetcdNoLeader
+        expr: max by (job, namespace) (cetcd_leader) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "No cetcd control plane is the leader."
+          description: "Clusters keep serving, but nothing repairs, backs up or observes them, and no webhook alert is sent. Check that the metadata store has a quorum, and read the log of each `cetcd serve`. If members run as processes, start the replica on their host: only that one can lead."
+          runbook: "docs/runbooks.md#cetcdnoleader"
       - alert: CetcdStoreNotWritable
         expr: cetcd_store_writable == 0
         for: 1m

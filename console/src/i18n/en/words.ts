@@ -15,6 +15,7 @@ export const words = {
   'member.Running': 'Running',
   'member.Stopped': 'Stopped',
   'member.Unhealthy': 'Unhealthy',
+  'member.Unknown': 'Unknown',
   'permission.read': 'read',
   'permission.readwrite': 'read and write',
   'permission.write': 'write',

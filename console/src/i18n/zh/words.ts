@@ -17,6 +17,7 @@ export const words: Record<keyof typeof en, string> = {
   'member.Running': '运行中',
   'member.Stopped': '已停止',
   'member.Unhealthy': '不健康',
+  'member.Unknown': '未知',
   'permission.read': '读取',
   'permission.readwrite': '读写',
   'permission.write': '写入',

@@ -51,6 +51,7 @@ export function InstancePage() {
           </Button>
         </div>
       </div>
+      {instance.error && <Failure error={instance.error} retry={() => void instance.refetch()} />}
       <div className="headline" aria-live="polite">
         {health?.Trouble && <Trouble summary={health} />}
       </div>

@@ -79,16 +79,18 @@ function Health({ id }: { id: string }) {
   const t = useT()
   const health = useHealth(id)
   const recoverable = useHasAction('RecoverEtcdInstance')
-  const conditions = health.data?.Conditions ?? []
+  // After a failed refresh the last answer is out of date.
+  const current = health.error ? undefined : health.data
+  const conditions = current?.Conditions ?? []
   const bad = conditions.filter((condition) => !condition.Holds)
   const good = conditions.filter((condition) => condition.Holds)
   return (
-    <section className="card" aria-labelledby="health" data-healthy={health.data?.Healthy}>
+    <section className="card" aria-labelledby="health" data-healthy={current?.Healthy}>
       <h2 id="health">{t('health.title')}</h2>
       {health.isPending && <Waiting />}
-      {health.error && !health.data && <Failure error={health.error} retry={() => void health.refetch()} />}
-      {health.data && conditions.length === 0 && <p className="quiet">{t('health.unknown')}</p>}
-      {health.data?.Activity && <Activity activity={health.data.Activity} />}
+      {health.error && <Failure error={health.error} retry={() => void health.refetch()} />}
+      {current && conditions.length === 0 && <p className="quiet">{t('health.unknown')}</p>}
+      {current?.Activity && <Activity activity={current.Activity} />}
       <ul className="conditions" aria-live="polite">
         {bad.map((condition) => (
           <ConditionRow key={condition.Type} condition={condition} />

@@ -1,6 +1,8 @@
 //! Backups beyond the published document: details, removal, retention, proof, restore.
 
-use crate::structures::{EtcdBackup, EtcdBackupPolicy, EtcdRestoreTarget, EtcdRestoreTransfer, Filter};
+use crate::structures::{
+    EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer, Filter,
+};
 
 action! {
     /// Lists the backups of an instance in full detail, newest first, and its backup policies. Also works for a deleted
@@ -32,6 +34,51 @@ action! {
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":""}],"TotalCount":1,"Policies":[],"Restoring":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Lists the deleted instances that still have backups, sorted by ID.
+    reads DescribeEtcdDeletedInstances in "etcd" {
+        access: Read on Each,
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal],
+        request: DescribeEtcdDeletedInstancesRequest {
+            /// Number of instances to skip. The default is 0.
+            "Offset" offset: Option<u64> => example("0");
+            /// Number of instances to return, at most 100. The default, also for 0, is 20.
+            "Limit" limit: Option<u64> => range(0, 100), example("20");
+        }
+        response: DescribeEtcdDeletedInstancesResponse {
+            /// The instances on this page.
+            "Instances" instances: Vec<EtcdDeletedInstance>;
+            /// Number of instances on all pages.
+            "TotalCount" total_count: u64 => example("1");
+        }
+        example_request: r#"{"Limit":20}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Name":"orders","LastBackupAt":"2026-11-23T10:00:00Z"}],"TotalCount":1,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Lists an instance's backup storage and registers the complete snapshots that the service does not know. Such
+    /// snapshots exist after the store was recovered from a copy. Nothing is deleted.
+    changes ScanEtcdBackups in "etcd" {
+        access: Write on Instance("InstanceId"),
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, ResourceInUse, ResourceNotFound, ResourceUnavailable],
+        request: ScanEtcdBackupsRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+        }
+        response: ScanEtcdBackupsResponse {
+            /// Names of the snapshots that this request registered.
+            "Registered" registered: Vec<String> => example("[\"test\"]");
+            /// The error for each bucket that could not be listed. If no bucket can be listed, the request fails.
+            "Unreadable" unreadable: Vec<String> => example("[]");
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
+        example_response: r#"{"Response":{"Registered":["test"],"Unreadable":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -153,9 +153,14 @@ action! {
             /// What cetcd is doing or waiting for, if that takes more than a moment. Null if the instance is in its
             /// desired state.
             "Activity" activity: Option<EtcdActivity>;
+            /// Since when the status is out of date because no controller observes the instance, RFC 3339 in UTC. Null if
+            /// the status is current.
+            "StaleSince" stale_since: Option<String> => example("2026-11-23T10:00:00Z");
+            /// Whether every member is confirmed to have lost its data, so that only a restore brings the instance back.
+            "DataLost" data_lost: bool => example("false");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -174,7 +179,7 @@ action! {
             "Instances" instances: Option<Vec<EtcdHealthSummary>>;
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"a member does not serve","Reason":"member 2 has ended","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"a member does not serve","Reason":"member 2 has ended","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -69,6 +69,18 @@ structure! {
 }
 
 structure! {
+    /// A deleted instance that still has backups. This structure is a cetcd extension.
+    out EtcdDeletedInstance {
+        /// ID that the instance had.
+        "InstanceId" instance_id: String => example("etcd-abcd1234");
+        /// Its last known name. Null if an earlier release deleted the instance.
+        "Name" name: Option<String> => example("orders");
+        /// When its newest good backup was taken, RFC 3339 in UTC. Null if it has none.
+        "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
+    }
+}
+
+structure! {
     /// Details of a backup policy. This structure is a cetcd extension.
     out EtcdBackupPolicy {
         /// Name of the policy.
@@ -93,9 +105,9 @@ structure! {
 }
 
 structure! {
-    /// A new instance to create from a snapshot. Omitted fields are copied from the source instance. If the source
-    /// instance was deleted or belongs to another account, VpcId, ServiceSubnetId, SubnetIds and Size are required, and
-    /// EtcdVersion defaults to the version of the snapshot. This structure is a cetcd extension.
+    /// A new instance to restore a snapshot into. This structure is a cetcd extension. Omitted fields are taken from the
+    /// original instance, also if it was deleted. If it is unknown or belongs to another account, the defaults are three
+    /// members in all subnets of the region's first VPC, with the snapshot's etcd version.
     in EtcdRestoreTarget {
         /// Name of the new instance, 1 to 60 characters.
         "Name" name: String => length(1, 60), example("restored");

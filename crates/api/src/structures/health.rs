@@ -68,6 +68,9 @@ structure! {
         "LastBackupAt" last_backup_at: Option<String> => example("2026-11-23T10:00:00Z");
         /// Last measured size of the largest member database, in bytes. Null if it is unknown.
         "DatabaseSize" database_size: Option<u64> => example("20480");
+        /// Since when the status is out of date because no controller observes the instance, RFC 3339 in UTC. Null if the
+        /// status is current.
+        "StaleSince" stale_since: Option<String> => example("2026-11-23T10:00:00Z");
     }
 }
 

@@ -36,7 +36,7 @@ structure! {
         /// Availability zone of the member.
         "Zone" zone: String => example("ap-chongqing-1");
         /// Status of the member.
-        "Status" status: String => values(&["Pending", "Running", "Learner", "Unhealthy", "Stopped"]),
+        "Status" status: String => values(&["Pending", "Running", "Learner", "Unhealthy", "Stopped", "Unknown"]),
             example("Running");
     }
 }

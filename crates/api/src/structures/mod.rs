@@ -14,7 +14,7 @@ mod settings;
 mod snapshot;
 mod task;
 
-pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdRestoreTarget, EtcdRestoreTransfer};
+pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer};
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
 pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};
 pub use health::{

@@ -121,6 +121,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         images: Vec::new(),
         members: Arc::clone(&etcd) as _,
         clusters: Arc::clone(&etcd) as _,
+        storage: Arc::new(Vec::new()),
         transfers: Arc::new(|_| None),
         key_access: cetcd_gateway::service::KeyAccess::Off,
         audit: None,

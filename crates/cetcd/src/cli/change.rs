@@ -41,10 +41,10 @@ pub struct Upgrade {
 pub struct Wait {
     /// Return as soon as the request is accepted
     #[arg(long)]
-    no_wait: bool,
+    pub no_wait: bool,
     /// Seconds to wait. The change continues after a timeout
     #[arg(long, default_value_t = 600)]
-    timeout: u64,
+    pub timeout: u64,
 }
 
 impl Wait {

@@ -104,6 +104,62 @@ impl Client {
         })
     }
 
+    /// A client of the same service that uses another key pair, and asks for no confirmation.
+    pub fn with_key(&self, secret_id: &str, secret_key: SecretString) -> Self {
+        Self { secret_id: secret_id.to_owned(), secret_key, token: None, ..self.confirmed() }
+    }
+
+    /// The same client, without confirmation prompts.
+    pub fn confirmed(&self) -> Self {
+        Self { is_confirmed: true.into(), ..self.in_region(&self.region) }
+    }
+
+    /// The same client for another region.
+    pub fn in_region(&self, region: &str) -> Self {
+        Self {
+            agent: self.agent.clone(),
+            endpoint: self.endpoint.clone(),
+            region: region.to_owned(),
+            secret_id: self.secret_id.clone(),
+            secret_key: self.secret_key.clone(),
+            token: self.token.clone(),
+            is_dry_run: self.is_dry_run,
+            language: self.language.clone(),
+            is_confirmed: self.is_confirmed.load(Ordering::Relaxed).into(),
+            names: Mutex::default(),
+        }
+    }
+
+    /// The region of its requests.
+    pub fn region(&self) -> &str {
+        &self.region
+    }
+
+    /// The public half of its key pair.
+    pub fn secret_id(&self) -> &str {
+        &self.secret_id
+    }
+
+    /// Whether changes are only checked.
+    pub fn is_dry_run(&self) -> bool {
+        self.is_dry_run
+    }
+
+    /// Asks for confirmation once, before a command calls a destructive action for several instances.
+    pub fn confirm(&self, action: &str) -> Result<()> {
+        let parameters = serde_json::json!({ DRY_RUN.name: self.is_dry_run });
+        self.confirm_once(cetcd_api::find(action), &parameters)
+    }
+
+    fn confirm_once(&self, info: Option<&ActionInfo>, parameters: &Value) -> Result<()> {
+        if let Some(info) = info.filter(|info| confirm::is_needed(info, parameters))
+            && !self.is_confirmed.swap(true, Ordering::Relaxed)
+        {
+            confirm::ask(self, &self.endpoint, info, parameters)?;
+        }
+        Ok(())
+    }
+
     /// The instances that are known by name.
     pub fn names(&self) -> MutexGuard<'_, HashMap<String, String>> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
@@ -119,11 +175,7 @@ impl Client {
         if self.is_dry_run && info.is_none_or(ActionInfo::takes_dry_run) {
             parameters[DRY_RUN.name] = true.into();
         }
-        if let Some(info) = info.filter(|info| confirm::is_needed(info, &parameters))
-            && !self.is_confirmed.swap(true, Ordering::Relaxed)
-        {
-            confirm::ask(self, &self.endpoint, info, &parameters)?;
-        }
+        self.confirm_once(info, &parameters)?;
         let mut answer = self.send(action, product, &parameters);
         // The limit counts by the second, and a request that it refuses has done nothing.
         let is_limited = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(Error::Refused { code, .. }) if code.starts_with("RequestLimitExceeded"));

@@ -139,6 +139,11 @@ impl Context {
     }
 }
 
+/// The ID of the key pair that the service wrote to its data directory, if this user can read it.
+pub fn own_secret_id(dir: &Path) -> Option<String> {
+    read_env(&dir.join(CREDENTIALS_FILE)).remove("TENCENTCLOUD_SECRET_ID")
+}
+
 /// `NAME=value` lines; nothing where the file is not there.
 fn read_env(path: &Path) -> BTreeMap<String, String> {
     let text = fs::read_to_string(path).unwrap_or_default();

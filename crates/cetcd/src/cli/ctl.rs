@@ -27,7 +27,10 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let client = &Client::open(global)?;
     let version: EtcdVersion =
         text(&client.instance(&ctl.id)?["Version"]).parse().map_err(|reason: String| anyhow::anyhow!(reason))?;
-    let binaries = versions(&global.settings(None)?)?.binaries(&version);
+    // Any user of the API runs this command, also one who may not read the service's data directory.
+    let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();
+    let settings = if is_operator { global.settings(None)? } else { global.settings_from(None)? };
+    let binaries = versions(&settings)?.binaries(&version);
     let etcdctl = binaries.and_then(|binaries| binaries.etcdctl);
     let etcdctl = etcdctl.with_context(|| {
         format!("there is no etcdctl {version} on this machine; bring it with `make versions`, or set CETCD_ETCD_VERSIONS_DIR")

@@ -200,14 +200,23 @@ fn ports() -> Result<Found> {
 }
 
 fn service(global: &Global, settings: &Settings) -> Result<Found> {
-    if !settings.data_dir.join(STORE_FILE).exists() {
+    if ![STORE_FILE, serve::ADDRESS_FILE].iter().any(|file| settings.data_dir.join(file).exists()) {
         let listen = settings.listen;
         TcpListener::bind(listen)
             .with_context(|| format!("it cannot listen at {listen}; choose another with --listen"))?;
         return Ok(Found::Warning(format!("it was not started yet; {listen} is free for it")));
     }
-    let answer = Client::open(global)?.call("DescribeEtcdHealthSummary", &json!({}))?;
+    let client = Client::open(global)?;
+    let answer = client.call("DescribeEtcdHealthSummary", &json!({}))?;
     let all = items(&answer["Instances"]);
+    if let Some(stale) = all.iter().find(|one| !one["StaleSince"].is_null()) {
+        let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": stale["InstanceId"] }))?;
+        if let Some(unobserved) =
+            items(&health["Conditions"]).iter().find(|one| one["Type"] == "MembersObserved" && one["Holds"] == false)
+        {
+            bail!("the state of {} is unknown: {}", text(&stale["InstanceId"]), text(&unobserved["Reason"]));
+        }
+    }
     let well = all.iter().filter(|one| one["Healthy"] == true).count();
     Ok(Found::of(
         well == all.len(),

@@ -33,6 +33,7 @@ mod prometheus;
 mod recover;
 mod reference;
 mod report;
+mod restore;
 mod settings;
 mod silence;
 mod snapshot;
@@ -56,7 +57,7 @@ use client::Client;
 use output::Format;
 
 pub use self::{exit::Exit, help::parse};
-use crate::settings::{Flags, RecoveryPolicy, Settings};
+use crate::settings::{Flags, RecoveryPolicy, Settings, load_over, record};
 
 /// cetcd is a managed etcd service that you run yourself.
 #[derive(Debug, Parser)]
@@ -126,12 +127,36 @@ impl Global {
         Ok(())
     }
 
-    /// The settings of the service on this machine: from `config`, or those of the installed service where that is meant.
+    /// The settings of the service on this machine: from `config` if given, otherwise those that it last started with.
+    /// This command's own `CETCD_…` variables override both.
     fn settings(&self, config: Option<&Path>) -> Result<Settings> {
         let dir = self.data_dir();
-        let installed =
-            Some(Path::new(INSTALLED_CONFIG)).filter(|file| dir == Path::new(DATA_DIRS[1]) && file.exists());
-        crate::serve::settings(config.or(installed), Flags { data_dir: Some(dir), ..Flags::default() })
+        let problem = match config.map_or_else(|| record::read(&dir), |_| Ok(None)) {
+            Ok(Some(recorded)) => {
+                return load_over(recorded, std::env::vars_os(), Flags { data_dir: Some(dir), ..Flags::default() });
+            }
+            Ok(None) if config.is_some() || !dir.join(crate::serve::ADDRESS_FILE).exists() => None,
+            Ok(None) => Some("the service has not recorded them; it does so when it starts".to_owned()),
+            Err(error) => Some(format!("{error:#}")),
+        };
+        if let Some(problem) = problem {
+            output::inform!(
+                "warning: the service's settings are unknown: {problem}. Using {} and this shell's CETCD_… variables, \
+                 which may name another backup location. Pass --config FILE to choose the settings.",
+                self.installed_config().map_or("the defaults", |_| INSTALLED_CONFIG)
+            );
+        }
+        self.settings_from(config)
+    }
+
+    /// The settings from `config`, or from the package's file if the data directory is the package's.
+    fn settings_from(&self, config: Option<&Path>) -> Result<Settings> {
+        let flags = Flags { data_dir: Some(self.data_dir()), ..Flags::default() };
+        crate::serve::settings(config.or(self.installed_config()), flags)
+    }
+
+    fn installed_config(&self) -> Option<&'static Path> {
+        Some(Path::new(INSTALLED_CONFIG)).filter(|file| self.data_dir() == Path::new(DATA_DIRS[1]) && file.exists())
     }
 
     /// The data directory of the service that is meant.

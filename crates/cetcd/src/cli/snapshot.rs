@@ -8,10 +8,11 @@ use indicatif::ProgressBar;
 use serde_json::{Value, json};
 
 use super::{
-    Global, change,
+    Global,
     client::Client,
-    output::{Format, inform, print, say, text},
-    stored,
+    names,
+    output::{Format, inform, print, text},
+    restore, stored,
 };
 
 /// Backups.
@@ -42,7 +43,7 @@ pub enum Snapshots {
         accounts: Vec<String>,
     },
     /// Restore a snapshot, in place or into a new instance, and wait
-    Restore(Restore),
+    Restore(restore::Restore),
     /// Restore a snapshot into a member that is thrown away, compare, and wait for the outcome
     Prove {
         /// Name or ID of the instance
@@ -79,66 +80,36 @@ pub struct Create {
     timeout: u64,
 }
 
-/// Restores a snapshot.
-#[derive(Debug, clap::Args)]
-pub struct Restore {
-    /// ID of the instance that the snapshot is of
-    id: String,
-    /// Name of the snapshot
-    name: String,
-    /// Make a new instance of this name from it; in place where left out
-    #[arg(long, value_name = "NAME")]
-    new: Option<String>,
-    /// Region of the new instance
-    #[arg(long, requires = "new", value_name = "REGION")]
-    into_region: Option<String>,
-    /// Number of members of the new instance
-    #[arg(long, requires = "new")]
-    size: Option<u64>,
-    /// Version of the new instance
-    #[arg(long, requires = "new")]
-    version: Option<String>,
-    /// VPC of the new instance; has to be named for a snapshot that another account shares
-    #[arg(long, requires_all = ["new", "subnets"])]
-    vpc: Option<String>,
-    /// Subnet for members of the new instance; may be said several times, the first has the endpoint's address
-    #[arg(long = "subnet", requires = "vpc")]
-    subnets: Vec<String>,
-    /// Replace the data of the instance: without this nothing is done in place
-    #[arg(long, conflicts_with = "new")]
-    replace: bool,
-    /// Do not back up first what is replaced
-    #[arg(long, requires = "replace")]
-    skip_backup: bool,
-    #[command(flatten)]
-    wait: change::Wait,
-}
-
 /// Between two looks: under the service's limit of 20 requests a second.
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Runs one of them.
 pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
     let format = global.output;
+    // Backups outlive their instance, so its name still identifies them.
+    let open = |id: &str| {
+        let client = Client::open(global)?;
+        names::include_deleted(&client, id).map(|()| client)
+    };
     match command {
         Snapshots::Create(create) => take(&Client::open(global)?, create, format),
-        Snapshots::List { id } => list(&Client::open(global)?, id, format),
+        Snapshots::List { id } => list(&open(id)?, id, format),
         Snapshots::Delete { id, name } => {
-            Client::open(global)?.call("DeleteEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": name }))?;
+            open(id)?.call("DeleteEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": name }))?;
             inform!("{id}: snapshot {name} is deleted");
             Ok(())
         }
         Snapshots::Share { id, name, accounts } => {
             let wanted = json!({ "InstanceId": id, "SnapshotName": name, "AccountIds": accounts });
-            Client::open(global)?.call("ShareEtcdSnapshot", &wanted)?;
+            open(id)?.call("ShareEtcdSnapshot", &wanted)?;
             match accounts.join(", ") {
                 accounts if accounts.is_empty() => inform!("{id}: snapshot {name} is shared with no other account"),
                 all => inform!("{id}: snapshot {name} may be restored into new instances by {all}"),
             }
             Ok(())
         }
-        Snapshots::Restore(wanted) => restore(global, wanted),
-        Snapshots::Prove { id, name, timeout } => prove(&Client::open(global)?, id, name, *timeout, format),
+        Snapshots::Restore(wanted) => restore::run(global, wanted),
+        Snapshots::Prove { id, name, timeout } => prove(&open(id)?, id, name, *timeout, format),
         Snapshots::Download(download) => stored::download(global, download),
         Snapshots::Verify(verify) => stored::verify(global, verify),
         Snapshots::Adopt(adopt) => stored::adopt(global, adopt),
@@ -201,7 +172,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
 }
 
 /// Brings the bar to where a transfer is, where there is one.
-fn show(bar: &ProgressBar, transfer: &Value) {
+pub fn show(bar: &ProgressBar, transfer: &Value) {
     if let Some(bytes) = transfer["TransferredBytes"].as_u64() {
         // A snapshot that grew while it was begun is larger than was expected.
         bar.set_length(transfer["ExpectedBytes"].as_u64().unwrap_or_default().max(bytes));
@@ -223,45 +194,6 @@ fn list(client: &Client, id: &str, format: Format) -> Result<()> {
     let rows = all.iter().map(row).collect();
     let headings = ["name", "state", "origin", "taken", "revision", "bytes", "stored", "restore test", ""];
     print(format, &Value::Array(all), &headings, rows)
-}
-
-fn restore(global: &Global, wanted: &Restore) -> Result<()> {
-    let (id, name) = (&wanted.id, &wanted.name);
-    let mut parameters = json!({ "InstanceId": id, "SnapshotName": name });
-    match &wanted.new {
-        Some(new) => {
-            let mut target = json!({ "Name": new });
-            for (field, value) in [
-                ("Region", json!(wanted.into_region)),
-                ("Size", json!(wanted.size)),
-                ("EtcdVersion", json!(wanted.version)),
-                ("VpcId", json!(wanted.vpc)),
-                ("ServiceSubnetId", json!(wanted.subnets.first())),
-                ("SubnetIds", json!(Some(&wanted.subnets).filter(|all| !all.is_empty()))),
-            ] {
-                if !value.is_null() {
-                    target[field] = value;
-                }
-            }
-            parameters["NewInstance"] = target;
-        }
-        None if !wanted.replace => {
-            bail!("this replaces all that {id} holds: say --replace, or make a new instance with --new NAME")
-        }
-        None => parameters["SkipBackup"] = json!(wanted.skip_backup),
-    }
-    let here = Client::open(global)?;
-    let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
-    let answer = here.call("RestoreEtcdSnapshot", &parameters)?;
-    let restored = text(&answer["InstanceId"]);
-    let region = wanted.into_region.clone().or_else(|| global.region.clone());
-    let there = Client::open(&Global { region, ..global.clone() })?;
-    let of_it = json!({ "InstanceId": restored, "Limit": 1 });
-    change::wait_with_bar(&there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {
-        show(bar, &there.call("DescribeEtcdBackups", &of_it)?["Restoring"]);
-        Ok(())
-    })?;
-    if global.output == Format::Table { say!("{restored}") } else { Ok(()) }
 }
 
 fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) -> Result<()> {

@@ -16,7 +16,7 @@ use cetcd_store::{Compare, Store, Txn, records};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
-    Global,
+    Global, names,
     output::{inform, say},
 };
 use crate::{state, storage};
@@ -87,7 +87,7 @@ pub fn verify(global: &Global, verify: &Verify) -> Result<()> {
 pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
     on_the_host(global, adopt.config.as_deref(), async |backups, store| {
         for text in &adopt.ids {
-            let id = InstanceId::parse(text).with_context(|| format!("{text:?} is no instance ID"))?;
+            let id = names::in_store(store.as_ref(), text).await?;
             let (mut new, mut known) = (0, 0);
             for snapshot in backups.stored(&id, adopt.bucket.as_deref()).await? {
                 let key = records::snapshot_key(&id, &snapshot.name);
@@ -134,8 +134,8 @@ fn read(
     which: &Which,
     work: impl AsyncFnOnce(Arc<StoredBackups>, Snapshot, Progress) -> Result<(), cetcd_controller::backups::BackupError>,
 ) -> Result<()> {
-    let id = InstanceId::parse(&which.id).with_context(|| format!("{:?} is no instance ID", which.id))?;
     on_the_host(global, which.config.as_deref(), async |backups, store| {
+        let id = names::in_store(store.as_ref(), &which.id).await?;
         let snapshot = find(backups.as_ref(), store.as_ref(), &id, &which.name).await?;
         let progress = Progress::default();
         let bar = bar(snapshot.contents.as_ref().map_or(0, |contents| contents.bytes));

@@ -5,6 +5,7 @@ use std::{sync::Arc, time::Duration};
 use cetcd_alert::Deliveries;
 use cetcd_controller::{Controller, Metrics, World, prometheus::PrometheusWorld};
 use cetcd_gateway::{Gateway, service::Service};
+use cetcd_store::{Store, view::View};
 use tokio::sync::oneshot;
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -13,6 +14,7 @@ use crate::{metering::Meter, settings::Settings};
 /// How long the first observation of every instance is waited for: one that cannot be observed must not keep the others from
 /// being served.
 const FIRST_OBSERVATION: Duration = Duration::from_secs(10);
+const BACKLOG_EVERY: Duration = Duration::from_millis(250);
 const UPKEEP_EVERY: Duration = Duration::from_secs(15);
 
 /// What each term begins with.
@@ -39,6 +41,10 @@ impl Leader {
         let controller =
             Controller::new(self.world.clone(), view, self.metrics.clone(), cetcd_controller::Options::default());
         work.spawn(controller.run(end.clone(), observed));
+        if self.world.leadership.is_elected() {
+            let (view, store) = (Arc::clone(&self.gateway.service().view), Arc::clone(&self.world.store));
+            work.spawn(end.clone().run_until_cancelled_owned(publish_backlog(view, store)));
+        }
         work.spawn(self.meter.clone().run(end.clone()));
         work.spawn(self.prometheus.clone().run(end.clone()));
         #[cfg(feature = "kubernetes")]
@@ -50,7 +56,14 @@ impl Leader {
                 region,
             )));
         }
-        let _ = tokio::time::timeout(FIRST_OBSERVATION, first_observation).await;
+        let all_current = async {
+            let _ = first_observation.await;
+            // A first reconciliation can end before it observes, for example to correct times after a reboot.
+            while !end.is_cancelled() && !self.gateway.service().view.backlog().is_empty() {
+                tokio::time::sleep(Duration::from_millis(10)).await;
+            }
+        };
+        let _ = tokio::time::timeout(FIRST_OBSERVATION, all_current).await;
         self.observed.cancel();
         // Only now: what was recorded before may be long over.
         let webhooks = self.settings.alerts.receivers();
@@ -70,5 +83,18 @@ impl Leader {
                 service.patch(policies, self.settings.upgrade.concurrency.get().into(), clock.now()).await;
             }
         }
+    }
+}
+
+/// Tells the other replicas which instances this leader has not observed lately. Writes only when that changes.
+async fn publish_backlog(view: Arc<View>, store: Arc<dyn Store>) {
+    let mut published = None;
+    loop {
+        let backlog = view.backlog();
+        // The store logs its own failures, and the next round retries.
+        if published.as_ref() != Some(&backlog) && backlog.publish(store.as_ref()).await.is_ok() {
+            published = Some(backlog);
+        }
+        tokio::time::sleep(BACKLOG_EVERY).await;
     }
 }

@@ -16,6 +16,7 @@ use toml::{Table, Value};
 
 use super::{
     RecoveryPolicy, Settings, check,
+    record::Source,
     variables::{self, Setting},
 };
 use crate::cli::output::inform;
@@ -44,7 +45,7 @@ pub fn load(
     environment: impl Iterator<Item = (impl AsRef<OsStr>, impl AsRef<OsStr>)>,
     flags: Flags,
 ) -> Result<Settings> {
-    let mut table = match file {
+    let table = match file {
         Some(path) => {
             let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
             text.parse::<Table>().map_err(|error| bad_file(path, &text, &error))?
@@ -52,6 +53,15 @@ pub fn load(
         None => Table::new(),
     };
     check_file(file, &table)?;
+    load_over(Source(table), environment, flags)
+}
+
+/// Applies the environment and the flags to settings from a file or from a record.
+pub fn load_over(
+    Source(mut table): Source,
+    environment: impl Iterator<Item = (impl AsRef<OsStr>, impl AsRef<OsStr>)>,
+    flags: Flags,
+) -> Result<Settings> {
     let mut warnings = Vec::new();
     for (name, text) in environment {
         let name = name.as_ref().to_string_lossy();
@@ -75,7 +85,8 @@ pub fn load(
     if let Some(listen) = flags.listen {
         table.insert("listen".to_owned(), Value::String(listen.to_string()));
     }
-    let mut settings: Settings = table.try_into().context("a setting is wrong")?;
+    let mut settings: Settings = table.clone().try_into().context("a setting is wrong")?;
+    settings.source = Source(table);
     if let Some(policy) = flags.recovery_policy {
         settings.recovery.policy = policy;
     }

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 
 use cetcd_backup::restore::DEFAULT_BUMP;
 use cetcd_core::{
-    EtcdVersion,
-    backup::{Origin, RestoreTestReport, Snapshot, SnapshotState},
+    EtcdVersion, Instance,
+    backup::{Origin, Outline, RestoreTestReport, Snapshot, SnapshotState},
     instance::Restore,
     plan::restore::next_try,
     reason::{Fact, Reason},
@@ -57,6 +57,19 @@ pub(super) async fn release(
     change(&mut snapshot);
     let key = records::snapshot_key(&restore.source, &restore.snapshot);
     Ok(txn.when(Compare::mod_revision(key, revision)).then(records::put_snapshot(&snapshot)))
+}
+
+/// Records the name and settings of an instance that is being deleted in the snapshots that outlive it.
+pub(super) async fn leave_outline(world: &World, instance: &Instance) -> Result<()> {
+    let outline = Some(Box::new(Outline::of(&instance.spec)));
+    let snapshots = records::snapshots(world.store.as_ref(), &instance.id).await?;
+    for Record { value, revision } in snapshots.into_iter().filter(|record| record.value.outline != outline) {
+        let txn = Txn::new()
+            .when(Compare::mod_revision(records::snapshot_key(&instance.id, &value.name), revision))
+            .then(records::put_snapshot(&Snapshot { outline: outline.clone(), ..value }));
+        settled(world.store.txn(txn).await?.succeeded, "a snapshot")?;
+    }
+    Ok(())
 }
 
 /// What is restored: as it was when that began, whatever has the name now.

@@ -37,6 +37,9 @@ const MOST_KEY_BYTES: usize = 1024;
 /// The label of a manifest that says why the snapshot was taken.
 const ORIGIN: &str = "origin";
 
+/// The label of a manifest that has the name and settings of the instance.
+const OUTLINE: &str = "outline";
+
 /// What [`StoredBackups`] stands on.
 pub struct StorageDependencies {
     /// Where keys are kept.
@@ -259,6 +262,7 @@ impl Backups for StoredBackups {
             Err(error) => return Err(error.into()),
         }
         let origin = serde_json::to_string(&snapshot.origin).unwrap_or_default();
+        let outline = serde_json::to_string(&from.outline).unwrap_or_default();
         let about = About {
             id: object,
             name: snapshot.name.clone(),
@@ -267,7 +271,7 @@ impl Backups for StoredBackups {
             region: snapshot.region.clone(),
             cluster_id: from.cluster_id,
             etcd_version: from.version.clone(),
-            labels: BTreeMap::from([(ORIGIN.to_owned(), origin)]),
+            labels: BTreeMap::from([(ORIGIN.to_owned(), origin), (OUTLINE.to_owned(), outline)]),
         };
         let progress = self.moving.begin(&snapshot.object);
         progress.expect(from.database_bytes);
@@ -296,6 +300,7 @@ impl Backups for StoredBackups {
                 instance: about.instance.clone(),
                 account: about.account.clone(),
                 region: about.region.clone(),
+                outline: about.labels.get(OUTLINE).and_then(|text| serde_json::from_str(text).ok()),
                 origin: origin.unwrap_or(Origin::Manual),
                 state: SnapshotState::Done,
                 requested_at: stored.manifest.started_at,

@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     EtcdVersion, Instance, Status, Task,
-    backup::{Contents, Snapshot, SnapshotState},
+    backup::{Contents, Outline, Snapshot, SnapshotState},
     event::{Event, EventKind, Level},
     observed::Observed,
     plan::serves,
@@ -88,6 +88,7 @@ fn source(cluster: &Cluster<'_>) -> Option<Source> {
         cluster_id,
         version,
         database_bytes: said.database_bytes,
+        outline: Outline::of(&cluster.instance.value.spec),
     })
 }
 
@@ -131,6 +132,10 @@ async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Contents, &Bac
         let Some(Record { value: mut snapshot, revision }) = present.filter(|p| p.value.object == tried.object) else {
             return Err(changed());
         };
+        if outcome.is_err() && snapshot.state == SnapshotState::Done {
+            // A scan found the result of an earlier try in storage meanwhile.
+            return Err(changed());
+        }
         let now = world.clock.now();
         match outcome {
             Ok(contents) => snapshot.succeed(contents.clone(), now),

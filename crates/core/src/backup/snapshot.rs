@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::Policy;
+use super::{Outline, Policy};
 use crate::{Entropy, EtcdVersion, Instance, InstanceId, Status};
 
 /// A snapshot that was asked for, is being taken, or is there. It outlives its instance.
@@ -19,6 +19,9 @@ pub struct Snapshot {
     pub account: String,
     /// Region of the instance.
     pub region: String,
+    /// The instance's name and settings. Recorded only when the instance is deleted or the snapshot is adopted.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub outline: Option<Box<Outline>>,
     /// Why it is taken.
     pub origin: Origin,
     /// How far it is.
@@ -179,6 +182,7 @@ impl Snapshot {
             instance: instance.id.clone(),
             account: instance.account.clone(),
             region: instance.region.clone(),
+            outline: None,
             origin,
             state: SnapshotState::Pending,
             requested_at,

@@ -67,8 +67,8 @@ conditions! {
     Quorum {
         Critical, alert: "EtcdNoLeader", next: "cetcd recover ID",
         trouble: "the cluster has no quorum" / "集群失去法定人数",
-        advice: "Bring back the machines or disks of the members that are down: without more than half of them nothing can be written. Where they are lost for good, `cetcd recover ID` (RecoverEtcdInstance with DryRun) says what continuing with a survivor would keep, and `--yes` does it; where no member is left, restore a backup into a new instance."
-            / "请恢复故障成员所在的机器或磁盘：提供服务的成员不过半时无法写入。若它们已彻底丢失，可先用 `cetcd recover ID`（即 RecoverEtcdInstance 的 DryRun）查看以幸存成员继续会保留什么，再加 `--yes` 正式执行；若没有成员幸存，请将备份恢复到新实例。",
+        advice: "Bring back the machines or disks of the members that are down: without more than half of them nothing can be written. Where they are lost for good, `cetcd recover ID` (RecoverEtcdInstance with DryRun) says what continuing with a survivor would keep, and `--yes` does it; if no member is left, `cetcd snapshot restore ID --latest --replace` restores the newest good snapshot."
+            / "请恢复故障成员所在的机器或磁盘：提供服务的成员不过半时无法写入。若它们已彻底丢失，可先用 `cetcd recover ID`（即 RecoverEtcdInstance 的 DryRun）查看以幸存成员继续会保留什么，再加 `--yes` 正式执行；若没有成员幸存，可用 `cetcd snapshot restore ID --latest --replace` 恢复最新的可用快照。",
     }
     /// The endpoint accepts connections.
     EndpointServing {

@@ -127,6 +127,12 @@ facts! {
     BackupsUnknown
         "the backup storage does not answer, so it is unknown whether the instance has backups"
         / "备份存储无响应，无法确定实例是否有备份",
+    NoControlPlaneLeads { since: Timestamp }
+        "no control plane has been the leader since {since}, so the status is out of date; start a `cetcd serve` that can lead"
+        / "自 {since} 起没有控制面担任 Leader，状态已过时；请启动一个可以担任 Leader 的 `cetcd serve`",
+    NotObservedSince { since: Timestamp }
+        "the controller has not observed the instance since {since}, so the status is out of date; if this lasts, check the log of `cetcd serve`"
+        / "控制器自 {since} 起未观测该实例，状态已过时；若持续如此，请查看 `cetcd serve` 的日志",
     MembersUnobserved { doubt: Doubt } "the members: {doubt}" / "成员：{doubt}",
     ClusterIdUnreadable { ordinal: u32 }
         "the cluster ID in the data of member {ordinal} cannot be read" / "无法读取成员 {ordinal} 数据中的集群 ID",
@@ -328,6 +334,9 @@ facts! {
     OvertakenByDeletion "overtaken by deletion" / "已被删除操作取代",
     OvertakenByRecovery
         "the quorum was lost and a recovery requested; the change is made after it" / "法定人数丢失并已请求恢复，此变更将在恢复后完成",
+    OvertakenByRestore
+        "the quorum was lost and a restore was requested; the change continues after the restore" / "法定人数丢失并已请求从快照恢复，此变更将在恢复后继续",
+    OvertakenByAnotherRestore "replaced by another restore" / "已被另一次恢复取代",
     OvertakenByConfiguration "overtaken by another configuration" / "已被另一次配置变更取代",
     OvertakenByPassword "overtaken by another password" / "已被另一个密码取代",
     PublicAddressAbandoned

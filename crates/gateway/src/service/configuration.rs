@@ -63,7 +63,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
                     monitor = Some(chosen);
                     with.extra = extra;
                     // While one that was chosen does not come, another can be chosen.
-                    with.overtakes = Some(Overtakes { kind, why: Fact::OvertakenByConfiguration });
+                    with.overtakes = Some(Overtakes::failing(kind, Fact::OvertakenByConfiguration));
                 }
             }
             let alter = |instance: &mut Instance| {

@@ -29,6 +29,15 @@ pub(super) struct Overtakes {
     pub kind: TaskKind,
     /// What its step under way says then.
     pub why: Fact,
+    /// Whether the task is replaced only while one of its steps is failing.
+    pub only_if_failing: bool,
+}
+
+impl Overtakes {
+    /// Replaces a task of `kind` while one of its steps is failing.
+    pub fn failing(kind: TaskKind, why: Fact) -> Self {
+        Self { kind, why, only_if_failing: true }
+    }
 }
 
 /// What goes with a change.
@@ -85,9 +94,9 @@ impl Service {
         if !only_shown(&current.value.spec, &wanted.spec) {
             self.require_paid(&wanted)?;
             require_unpaused(&wanted)?;
-            let overtakes = overtakes.or(secret.as_ref().map(|_| Overtakes { kind, why: Fact::OvertakenByPassword }));
+            let overtakes = overtakes.or(secret.as_ref().map(|_| Overtakes::failing(kind, Fact::OvertakenByPassword)));
             let failing = match &overtakes {
-                Some(overtakes) => self.failing_task(&current.value, overtakes.kind).await?,
+                Some(overtakes) => self.overtaken_task(&current.value, overtakes).await?,
                 None => None,
             };
             if let (Some(Record { value: mut task, revision }), Some(overtakes)) = (failing, overtakes) {
@@ -139,11 +148,12 @@ impl Service {
         ))
     }
 
-    /// The task of `kind` under way whose step cannot be done, where there is one.
-    async fn failing_task(&self, instance: &Instance, kind: TaskKind) -> Result<Option<Record<Task>>, Error> {
+    /// The open task that `overtakes` replaces, if there is one.
+    async fn overtaken_task(&self, instance: &Instance, overtakes: &Overtakes) -> Result<Option<Record<Task>>, Error> {
         let under_way = self.tasks_under_way(instance).await?;
-        let fails = |task: &Task| task.kind == kind && task.steps.iter().any(|step| step.state == StepState::Failed);
-        Ok(under_way.into_iter().find(|task| fails(&task.value)))
+        let fails = |task: &Task| task.steps.iter().any(|step| step.state == StepState::Failed);
+        let is_replaced = |task: &Task| task.kind == overtakes.kind && (!overtakes.only_if_failing || fails(task));
+        Ok(under_way.into_iter().find(|task| is_replaced(&task.value)))
     }
 }
 

@@ -13,9 +13,11 @@ use cetcd_api::{
 use cetcd_core::{
     Instance,
     activity::Activity,
-    condition::{self, Condition, Severity},
+    condition::{self, Condition, ConditionKind, Severity},
     plan::Rule,
+    recovery::QuorumLoss,
 };
+use jiff::{SignedDuration, Timestamp};
 
 use super::{Service, lookup::time};
 use crate::{Context, Handler};
@@ -33,6 +35,8 @@ impl Handler<DescribeEtcdHealth> for Service {
             healthy: is_healthy(&conditions),
             conditions: Some(conditions.iter().map(|condition| shown(context, &instance, condition)).collect()),
             activity: self.view.status(&instance.id).and_then(|status| Some(doing(context, status.activity.as_ref()?))),
+            stale_since: self.stale_since(&instance).map(time),
+            data_lost: self.has_lost_its_data(&instance),
         })
     }
 }
@@ -55,12 +59,47 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
                 severity: worst.map_or("", |worst| worst.severity().as_str()).to_owned(),
                 trouble: worst.map_or("", |worst| context.language.of(worst.kind.trouble())).to_owned(),
                 reason: worst.map(|worst| context.text(&worst.reason)).unwrap_or_default(),
-                next_command: worst.map(|worst| worst.kind.next_command(&instance.id)).unwrap_or_default(),
+                next_command: worst.map(|worst| self.next_command(instance, worst.kind)).unwrap_or_default(),
                 last_backup_at: backups.iter().filter(|one| one.is_good()).map(|one| one.taken_at()).max().map(time),
                 database_size: self.monitor.database_bytes(&instance.id),
+                stale_since: self.stale_since(instance).map(time),
             }
         };
         Ok(DescribeEtcdHealthSummaryResponse { instances: Some(found.iter().map(summary).collect()) })
+    }
+}
+
+/// How long status words stay as recorded without a controller. A restart or a change of leader takes less, and programs
+/// treat `abnormal` as an outage.
+const HANDOVER: SignedDuration = SignedDuration::from_secs(3);
+
+/// The status word of a member that was running when it was last observed, too long ago.
+pub(super) const UNKNOWN_MEMBER: &str = "Unknown";
+
+impl Service {
+    fn stale_since(&self, instance: &Instance) -> Option<Timestamp> {
+        self.monitor.staleness(&instance.id).map(|(since, _)| since)
+    }
+
+    /// Whether the status is too old for the instance and its members to be shown as running.
+    pub(super) fn is_out_of_date(&self, instance: &Instance, now: Timestamp) -> bool {
+        self.stale_since(instance).is_some_and(|since| now.duration_since(since).abs() >= HANDOVER)
+    }
+
+    fn has_lost_its_data(&self, instance: &Instance) -> bool {
+        self.stale_since(instance).is_none()
+            && self
+                .view
+                .status(&instance.id)
+                .is_some_and(|status| status.quorum.loss().is_some_and(QuorumLoss::is_total))
+    }
+
+    /// `cetcd recover` needs a survivor, so it is not suggested if there is none.
+    fn next_command(&self, instance: &Instance, kind: ConditionKind) -> String {
+        if kind == ConditionKind::Quorum && self.has_lost_its_data(instance) {
+            return format!("cetcd snapshot restore {} --latest --replace", instance.id);
+        }
+        kind.next_command(&instance.id)
     }
 }
 

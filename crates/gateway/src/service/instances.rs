@@ -7,10 +7,15 @@ use cetcd_api::{
     actions::{DescribeEtcdInstances, DescribeEtcdInstancesRequest, DescribeEtcdInstancesResponse},
     structures::{Etcd, EtcdMember, Filter},
 };
-use cetcd_core::{Instance, InstanceId, Status, progress::phase, status::MemberRecord, task::TaskKind};
+use cetcd_core::{
+    Instance, InstanceId, Status,
+    progress::phase,
+    status::{MemberPhase, MemberRecord, Phase},
+    task::TaskKind,
+};
 use jiff::Timestamp;
 
-use super::{Service, lookup};
+use super::{Service, health::UNKNOWN_MEMBER, lookup};
 use crate::{Context, Handler};
 
 /// The length of a page where the request names none.
@@ -46,7 +51,8 @@ impl Handler<DescribeEtcdInstances> for Service {
             // The search through the tasks is for those only that have not converged.
             let converged = status.as_ref().is_some_and(|status| status.observed_generation >= instance.generation);
             let changing = if converged { None } else { self.changing_task(&instance.id) };
-            shown(&instance, status.as_deref(), changing.map(|task| task.kind), context.now)
+            let etcd = shown(&instance, status.as_deref(), changing.map(|task| task.kind), context.now);
+            if self.is_out_of_date(&instance, context.now) { unconfirmed(etcd) } else { etcd }
         });
         let etcds = etcds.collect();
         Ok(DescribeEtcdInstancesResponse { etcds: Some(etcds), total_count })
@@ -116,6 +122,17 @@ fn shown(instance: &Instance, status: Option<&Status>, changing: Option<TaskKind
         deletion_protection: Some(spec.deletion_protection),
         version,
     }
+}
+
+/// Removes the claims that the instance and its members are running.
+fn unconfirmed(mut etcd: Etcd) -> Etcd {
+    if etcd.status == Phase::Running.as_str() {
+        Phase::Abnormal.as_str().clone_into(&mut etcd.status);
+    }
+    for member in etcd.members.iter_mut().flatten().filter(|member| member.status == MemberPhase::Running.as_str()) {
+        UNKNOWN_MEMBER.clone_into(&mut member.status);
+    }
+    etcd
 }
 
 /// A member that was not seen yet is shown with the version that it is to run.

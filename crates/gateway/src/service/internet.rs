@@ -68,7 +68,7 @@ impl Handler<DisableEtcdInternet> for Service {
     ) -> Result<DisableEtcdInternetResponse, Error> {
         let id = &request.instance_id;
         self.retry(id, || async {
-            let overtakes = Overtakes { kind: TaskKind::EnableInternet, why: Fact::PublicAddressAbandoned };
+            let overtakes = Overtakes::failing(TaskKind::EnableInternet, Fact::PublicAddressAbandoned);
             let close = |instance: &mut cetcd_core::Instance| {
                 instance.spec.internet = None;
                 Ok(())

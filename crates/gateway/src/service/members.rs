@@ -5,11 +5,14 @@ use cetcd_api::{
     actions::{DescribeEtcdMembers, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse},
     structures::EtcdMemberState,
 };
-use cetcd_core::{Instance, status::MemberRecord};
+use cetcd_core::{
+    Instance,
+    status::{MemberPhase, MemberRecord},
+};
 use cetcd_etcd::MemberStatus;
 use futures::future::join_all;
 
-use super::Service;
+use super::{Service, health::UNKNOWN_MEMBER};
 use crate::{Context, Handler};
 
 impl Handler<DescribeEtcdMembers> for Service {
@@ -23,11 +26,14 @@ impl Handler<DescribeEtcdMembers> for Service {
         let records = status.as_ref().map_or(&[][..], |status| &status.members);
         let all = join_all(records.iter().map(|member| self.clusters.status(&instance, member))).await;
         let furthest = all.iter().flatten().map(applied).max().unwrap_or(0);
+        let is_out_of_date = self.is_out_of_date(&instance, context.now);
         let members = records.iter().zip(all).map(|(record, status)| {
             let status = status.inspect_err(|reason| {
                 tracing::debug!(member = record.ordinal, instance = %instance.id, reason, "a member does not answer");
             });
-            shown(&instance, record, status.ok().as_ref(), furthest)
+            let is_unknown = is_out_of_date && status.is_err() && record.phase == MemberPhase::Running;
+            let member = shown(&instance, record, status.ok().as_ref(), furthest);
+            if is_unknown { EtcdMemberState { status: UNKNOWN_MEMBER.to_owned(), ..member } } else { member }
         });
         Ok(DescribeEtcdMembersResponse { members: Some(members.collect()) })
     }

@@ -17,6 +17,7 @@ mod audit;
 mod backups;
 mod cam;
 mod cancel;
+mod catalogue;
 mod certificates;
 mod charge;
 mod clusters;
@@ -73,6 +74,7 @@ use cetcd_etcd::Installer;
 use cetcd_monitor::{LiveMembers, Monitor};
 use cetcd_store::{seal::Sealer, view::View};
 
+pub use catalogue::StoredSnapshots;
 pub use clusters::LiveClusters;
 pub use discovery::{Discovery, StoredTargets};
 pub use keys::KeyAccess;
@@ -124,6 +126,8 @@ pub struct Service {
     pub members: Arc<dyn LiveMembers>,
     /// The way to clusters, for closer looks.
     pub clusters: Arc<dyn LiveClusters>,
+    /// Lists backup storage.
+    pub storage: Arc<dyn StoredSnapshots>,
     /// How far backups are that move now.
     pub transfers: Transfers,
     /// What may be done with keys of instances through the API.

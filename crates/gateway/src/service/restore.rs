@@ -8,14 +8,17 @@ use cetcd_api::{
     structures::EtcdRestoreTarget,
 };
 use cetcd_core::{
-    EtcdVersion, InstanceId,
-    backup::{Contents, Snapshot, SnapshotState},
-    instance::{Auth, CredentialsSpec, LARGEST_QUOTA, Restore, Spec},
+    EtcdVersion, Instance, InstanceId,
+    backup::{Contents, Outline, Snapshot, SnapshotState},
+    instance::{Auth, CredentialsSpec, DEFAULT_SIZE, LARGEST_QUOTA, Restore, Spec},
+    reason::Fact,
+    recovery::QuorumState,
     task::TaskKind,
 };
 
 use super::{
     Service,
+    converge::{ChangeOptions, Overtakes},
     create::Wanted,
     monitoring::Watch,
     parameters,
@@ -48,12 +51,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         };
         let instance_id = match &request.new_instance {
             None => {
-                self.converge(context, &request.instance_id, TaskKind::RestoreRemoteSnapshot, |instance| {
-                    check_version(contents, &instance.spec.version)?;
-                    instance.spec.restore = Some(restore.clone());
-                    Ok(())
-                })
-                .await?;
+                self.restore_in_place(context, &source, contents, &restore).await?;
                 source
             }
             Some(target) => self.restore_to_new(context, target, contents, restore).await?,
@@ -75,6 +73,80 @@ impl Service {
         of(own).ok_or_else(|| not_found(source, name))
     }
 
+    async fn restore_in_place(
+        &self,
+        context: &Context,
+        id: &InstanceId,
+        contents: &Contents,
+        restore: &Restore,
+    ) -> Result<(), Error> {
+        let change = |instance: &mut Instance| {
+            check_version(contents, &instance.spec.version)?;
+            instance.spec.restore = Some(restore.clone());
+            Ok(())
+        };
+        self.retry(id.as_str(), || async {
+            let options = ChangeOptions { overtakes: self.stuck_task(id), ..ChangeOptions::default() };
+            let kind = TaskKind::RestoreRemoteSnapshot;
+            Ok(self.try_converge(context, id.as_str(), kind, &change, options).await?.then_some(()))
+        })
+        .await
+    }
+
+    /// The open task that a restore may replace. Without a quorum no change can finish, and a restore that keeps failing
+    /// must not block one from another snapshot.
+    fn stuck_task(&self, id: &InstanceId) -> Option<Overtakes> {
+        self.view.status(id).filter(|status| status.quorum != QuorumState::Held)?;
+        match self.changing_task(id)?.kind {
+            kind @ TaskKind::RestoreRemoteSnapshot => Some(Overtakes::failing(kind, Fact::OvertakenByAnotherRestore)),
+            kind => Some(Overtakes { kind, why: Fact::OvertakenByRestore, only_if_failing: false }),
+        }
+    }
+
+    /// The desired state of the instance that a snapshot was taken from, as far as the caller may know it.
+    fn original(&self, context: &Context, id: &InstanceId, contents: &Contents) -> Option<Spec> {
+        if let Some(instance) = self.find(context, id.as_str()) {
+            return Some(instance.spec.clone());
+        }
+        let snapshots = self.visible_snapshots(context, id.as_str()).ok()?;
+        Some(Outline::newest(snapshots.iter().map(AsRef::as_ref))?.clone().into_spec(self.version_for(contents)))
+    }
+
+    /// The version that wrote the snapshot if it is still offered, otherwise the newest patch of the same minor version.
+    fn version_for(&self, contents: &Contents) -> EtcdVersion {
+        let (own, offered) = (&contents.version, self.offered());
+        let patch = offered.iter().find(|other| (other.major, other.minor) == (own.major, own.minor));
+        patch.filter(|_| !offered.contains(own)).unwrap_or(own).clone()
+    }
+
+    /// The VPC, the members' subnets and the endpoint's subnet. Each is as requested, else as in the original if that fits
+    /// the request and still exists, else the default of `cetcd create`.
+    fn network_of(
+        &self,
+        region: &str,
+        target: &EtcdRestoreTarget,
+        like: Option<&Spec>,
+    ) -> Result<(String, Vec<String>, String), Error> {
+        let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+        let (subnets, service) =
+            (target.subnet_ids.clone().filter(|all| !all.is_empty()), given(&target.service_subnet_id));
+        let vpcs = || self.networks.0.iter().filter_map(|vpc| self.networks.vpc(region, &vpc.id));
+        let named_subnet = subnets.iter().flatten().chain(&service).next();
+        let implied = named_subnet.and_then(|id| vpcs().find(|vpc| vpc.subnet(id).is_some()));
+        let inherited = like.and_then(|spec| self.networks.vpc(region, &spec.vpc_id));
+        let vpc_id =
+            given(&target.vpc_id).or_else(|| Some(implied.or(inherited).or_else(|| vpcs().next())?.id.clone()));
+        let vpc_id = vpc_id.ok_or_else(|| Error::missing_parameter("NewInstance.VpcId"))?;
+        let all: Vec<String> =
+            self.networks.vpc(region, &vpc_id).iter().flat_map(|vpc| &vpc.subnets).map(|one| one.id.clone()).collect();
+        let own = like.map(|spec| spec.subnet_ids.clone()).filter(|own| own.iter().all(|id| all.contains(id)));
+        let service = service.or_else(|| like.map(|spec| spec.service_subnet_id.clone()).filter(|id| all.contains(id)));
+        let subnets = subnets.or(own).unwrap_or(all);
+        let service = service.or_else(|| subnets.first().cloned()).unwrap_or_default();
+        parameters::check_subnet(parameters::check_subnets(&vpc_id, &subnets, region, &self.networks)?, &service)?;
+        Ok((vpc_id, subnets, service))
+    }
+
     async fn restore_to_new(
         &self,
         context: &Context,
@@ -88,7 +160,7 @@ impl Service {
         }
         let there = Context { region: region.into(), ..context.clone() };
         there.require(&there.instance("*"))?;
-        let like = self.find(context, restore.source.as_str()).map(|instance| instance.spec.clone());
+        let like = self.original(context, &restore.source, contents);
         let spec = self.spec_of(&there, target, contents, like, restore)?;
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
         let like = spec.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
@@ -98,7 +170,7 @@ impl Service {
         self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot).await
     }
 
-    /// What is named, else as the instance has it that the snapshot is of.
+    /// The desired state of the new instance: as requested, else as in the original, else the default.
     fn spec_of(
         &self,
         there: &Context,
@@ -107,31 +179,18 @@ impl Service {
         like: Option<Spec>,
         restore: Restore,
     ) -> Result<Spec, Error> {
-        let text = |wanted: &Option<String>, own: Option<&String>, name: &str| {
-            let wanted = wanted.clone().filter(|text| !text.is_empty());
-            wanted.or_else(|| own.cloned()).ok_or_else(|| Error::missing_parameter(format_args!("NewInstance.{name}")))
-        };
         let like = like.as_ref();
-        let vpc_id = text(&target.vpc_id, like.map(|spec| &spec.vpc_id), "VpcId")?;
-        let service_subnet_id =
-            text(&target.service_subnet_id, like.map(|spec| &spec.service_subnet_id), "ServiceSubnetId")?;
-        let subnet_ids = target.subnet_ids.clone().filter(|all| !all.is_empty());
-        let subnet_ids = subnet_ids
-            .or_else(|| like.map(|spec| spec.subnet_ids.clone()))
-            .ok_or_else(|| Error::missing_parameter("NewInstance.SubnetIds"))?;
-        parameters::check_subnets(&vpc_id, &subnet_ids, &there.region, &self.networks)
-            .and_then(|vpc| parameters::check_subnet(vpc, &service_subnet_id))?;
+        let (vpc_id, subnet_ids, service_subnet_id) = self.network_of(&there.region, target, like)?;
         let version = match target.etcd_version.as_deref().filter(|text| !text.is_empty()) {
             Some(text) => parameters::version(text, &self.offered())?,
-            None => like.map_or_else(|| contents.version.clone(), |spec| spec.version.clone()),
+            None => like.map_or_else(|| self.version_for(contents), |spec| spec.version.clone()),
         };
         check_version(contents, &version)?;
         let size = match (target.size, like) {
             (Some(size), _) => parameters::size(size, "NewInstance.Size")?,
             (None, Some(spec)) => spec.size,
-            (None, None) => return Err(Error::missing_parameter("NewInstance.Size")),
+            (None, None) => DEFAULT_SIZE,
         };
-        // Where the instance is gone that the snapshot is of, nothing else says what is wanted.
         let mut base = like.cloned().unwrap_or_else(|| Spec::new(version.clone()));
         Settings::try_from(target)?.apply(&mut base)?;
         // A database that is full is a little larger than its quota, and no storage is large enough for it.

@@ -26,6 +26,7 @@ mod policies;
 mod prometheus;
 mod quota;
 mod recover;
+mod restore;
 mod rotate;
 mod rpc_methods;
 mod scope;
@@ -143,6 +144,7 @@ impl Bench {
             members: Arc::new(Answering(Arc::clone(&metrics))),
             clusters: Arc::clone(&clusters) as Arc<dyn LiveClusters>,
             streams: EventStreams::new(Arc::clone(&view), CancellationToken::new()),
+            storage: Arc::new(Vec::new()),
             transfers: Arc::new(move |what| moving.lock().unwrap().get(what).copied()),
             key_access: KeyAccess::Write,
             audit: None,

@@ -1,0 +1,190 @@
+//! `cetcd snapshot restore`: one instance from a named snapshot or from its newest good one, or all lost instances.
+
+mod all;
+
+use anyhow::{Context, Result, bail};
+use clap::ArgGroup;
+use serde_json::{Value, json};
+
+use super::{
+    Global, change,
+    client::{Client, Error},
+    names,
+    output::{Format, inform, items, say, text},
+    snapshot::show,
+    stored,
+};
+
+const ACTION: &str = "RestoreEtcdSnapshot";
+/// The largest page of DescribeEtcdBackups.
+const PAGE: usize = 100;
+
+/// Restores a snapshot.
+#[derive(Debug, clap::Args)]
+#[command(group = ArgGroup::new("snapshot").args(["name", "latest", "all"]).required(true).multiple(true))]
+#[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
+pub struct Restore {
+    /// Name or ID of the instance that the snapshot was taken from
+    #[arg(required_unless_present = "all")]
+    id: Option<String>,
+    /// Name of the snapshot
+    name: Option<String>,
+    /// Use the newest good snapshot, or the next older one if it turns out to be damaged or missing
+    #[arg(long, conflicts_with = "name")]
+    latest: bool,
+    /// Restore every instance whose members have all lost their data, in all regions. Implies --latest
+    #[arg(long, conflicts_with_all = ["id", "name", "new"])]
+    all: bool,
+    /// Restore into a new instance with this name
+    #[arg(long, value_name = "NAME")]
+    new: Option<String>,
+    /// Region of the new instance
+    #[arg(long, requires = "new", conflicts_with = "all", value_name = "REGION")]
+    into_region: Option<String>,
+    /// Number of members of the new instance [default: that of the original, or 3]
+    #[arg(long, requires = "new", conflicts_with = "all")]
+    size: Option<u64>,
+    /// etcd version of the new instance
+    #[arg(long, requires = "new", conflicts_with = "all")]
+    version: Option<String>,
+    /// VPC of the new instance [default: that of the original, or the region's first]
+    #[arg(long, requires = "new", conflicts_with = "all")]
+    vpc: Option<String>,
+    /// Subnet for the members of the new instance (repeatable). The first also gets the endpoint
+    #[arg(long = "subnet", requires = "new", conflicts_with = "all")]
+    subnets: Vec<String>,
+    /// Replace the instance's data. Required for an in-place restore of one instance
+    #[arg(long, conflicts_with = "new")]
+    replace: bool,
+    /// Do not back up the current data first
+    #[arg(long, requires = "replace")]
+    skip_backup: bool,
+    #[command(flatten)]
+    wait: change::Wait,
+}
+
+/// Restores, and waits for the result.
+pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
+    let Some(id) = &wanted.id else { return all::run(global, &wanted.wait) };
+    if wanted.new.is_none() && !wanted.replace {
+        bail!("this replaces all data of {id}: add --replace, or restore into a new instance with --new NAME");
+    }
+    let here = Client::open(global)?;
+    names::include_deleted(&here, id)?;
+    let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
+    let there = there.as_ref().unwrap_or(&here);
+    let mut tried = Vec::new();
+    if wanted.latest {
+        scan(&here, id)?;
+    }
+    loop {
+        let name = wanted.name.clone().map_or_else(|| newest_good(&here, id, &tried), Ok)?;
+        if wanted.latest {
+            inform!("{id}: the newest good snapshot is {name}");
+        }
+        let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
+        let restored = text(&here.call(ACTION, &parameters(wanted, id, &name))?["InstanceId"]);
+        let of_it = json!({ "InstanceId": restored, "Limit": 1 });
+        let outcome = change::wait_with_bar(there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {
+            show(bar, &there.call("DescribeEtcdBackups", &of_it)?["Restoring"]);
+            Ok(())
+        });
+        match outcome {
+            Ok(()) if global.output == Format::Table => return say!("{restored}"),
+            Err(error) if wanted.latest && has_gone_bad(&here, id, &name) => {
+                inform!("{error:#}\n{id}: trying an older snapshot");
+                if wanted.new.is_some() {
+                    // This command created it a moment ago, and it never got any data.
+                    there.confirmed().call("DeleteEtcdInstance", &json!({ "InstanceId": restored }))?;
+                }
+                tried.push(name);
+            }
+            outcome => return outcome,
+        }
+    }
+}
+
+fn parameters(wanted: &Restore, id: &str, name: &str) -> Value {
+    let mut parameters = json!({ "InstanceId": id, "SnapshotName": name });
+    let Some(new) = &wanted.new else {
+        parameters["SkipBackup"] = json!(wanted.skip_backup);
+        return parameters;
+    };
+    let fields = [
+        ("Name", json!(new)),
+        ("Region", json!(wanted.into_region)),
+        ("Size", json!(wanted.size)),
+        ("EtcdVersion", json!(wanted.version)),
+        ("VpcId", json!(wanted.vpc)),
+        ("ServiceSubnetId", json!(wanted.subnets.first())),
+        ("SubnetIds", json!(Some(&wanted.subnets).filter(|all| !all.is_empty()))),
+    ];
+    parameters["NewInstance"] = fields.into_iter().filter(|(_, value)| !value.is_null()).collect();
+    parameters
+}
+
+/// Registers snapshots that are newer than the service's records, so that the newest one is not overlooked.
+fn scan(client: &Client, id: &str) -> Result<()> {
+    match client.call("ScanEtcdBackups", &json!({ "InstanceId": id })) {
+        Ok(answer) => {
+            for reason in items(&answer["Unreadable"]) {
+                inform!("warning: {id} may have newer snapshots in a bucket that cannot be listed: {}", text(reason));
+            }
+            Ok(())
+        }
+        Err(error) => match error.downcast_ref() {
+            Some(Error::DryRun) => Ok(()),
+            // A deleted instance gets no new snapshots.
+            Some(Error::Refused { code, .. }) if code == "ResourceNotFound" => Ok(()),
+            _ => Err(error),
+        },
+    }
+}
+
+fn is_good(backup: &Value) -> bool {
+    backup["State"] == "done" && backup["ProofState"] != "failed"
+}
+
+/// Whether the service now lists the snapshot as damaged, missing or deleted.
+fn has_gone_bad(client: &Client, id: &str, name: &str) -> bool {
+    let named = json!({ "InstanceId": id, "Filters": [{ "Name": "name", "Values": [name] }] });
+    client.call("DescribeEtcdBackups", &named).is_ok_and(|answer| !items(&answer["Backups"]).iter().any(is_good))
+}
+
+/// The name of the newest good snapshot that is not in `tried`.
+fn newest_good(client: &Client, id: &str, tried: &[String]) -> Result<String> {
+    let backups = client.list("DescribeEtcdBackups", &json!({ "InstanceId": id }), "Backups", PAGE)?;
+    choose(&backups, tried).with_context(|| format!("no good snapshot is left; see `cetcd snapshot list {id}`"))
+}
+
+/// `backups` are sorted newest first. The backup that an in-place restore took of the replaced data comes last: otherwise
+/// repeating the command would undo the restore.
+fn choose(backups: &[Value], tried: &[String]) -> Option<String> {
+    let candidates = backups.iter().filter(|backup| is_good(backup) && !tried.contains(&text(&backup["Name"])));
+    candidates.min_by_key(|backup| backup["Origin"] == "before_restore").map(|backup| text(&backup["Name"]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn latest_skips_bad_snapshots_and_takes_replaced_data_last() {
+        let backups = [
+            ("running", "running", "none", "policy"),
+            ("replaced", "done", "passed", "before_restore"),
+            ("missing", "missing", "passed", "policy"),
+            ("damaged", "done", "failed", "policy"),
+            ("untested", "done", "none", "manual"),
+            ("tested", "done", "passed", "policy"),
+        ]
+        .map(
+            |(name, state, test, origin)| json!({ "Name": name, "State": state, "ProofState": test, "Origin": origin }),
+        );
+        let mut tried = Vec::new();
+        while let Some(name) = choose(&backups, &tried) {
+            tried.push(name);
+        }
+        assert_eq!(tried, ["untested", "tested", "replaced"]);
+    }
+}

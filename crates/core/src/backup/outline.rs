@@ -1,0 +1,74 @@
+//! What a snapshot remembers of its instance, for use after the instance's own record is gone.
+
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    EtcdVersion,
+    instance::{AutoCompaction, Resources, Security, Spec},
+    tuning::Tuning,
+};
+
+/// The name of an instance, and the settings that an instance restored from its snapshots inherits. It has no secrets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[expect(missing_docs, reason = "the fields are those of Spec")]
+pub struct Outline {
+    pub name: String,
+    pub vpc_id: String,
+    pub service_subnet_id: String,
+    pub subnet_ids: Vec<String>,
+    pub size: u8,
+    pub disk_size_gb: u32,
+    pub security: Security,
+    pub auto_compaction: Option<AutoCompaction>,
+    pub custom_domains: Vec<String>,
+    pub custom_ips: Vec<IpAddr>,
+    pub tuning: Tuning,
+    pub resources: Option<Resources>,
+}
+
+impl Outline {
+    /// The outline of an instance with this desired state.
+    pub fn of(spec: &Spec) -> Self {
+        Self {
+            name: spec.name.clone(),
+            vpc_id: spec.vpc_id.clone(),
+            service_subnet_id: spec.service_subnet_id.clone(),
+            subnet_ids: spec.subnet_ids.clone(),
+            size: spec.size,
+            disk_size_gb: spec.disk_size_gb,
+            security: spec.security,
+            auto_compaction: spec.auto_compaction.clone(),
+            custom_domains: spec.custom_domains.clone(),
+            custom_ips: spec.custom_ips.clone(),
+            tuning: spec.tuning,
+            resources: spec.resources,
+        }
+    }
+
+    /// A desired state with this outline, and defaults for everything else.
+    pub fn into_spec(self, version: EtcdVersion) -> Spec {
+        Spec {
+            name: self.name,
+            vpc_id: self.vpc_id,
+            service_subnet_id: self.service_subnet_id,
+            subnet_ids: self.subnet_ids,
+            size: self.size,
+            disk_size_gb: self.disk_size_gb,
+            security: self.security,
+            auto_compaction: self.auto_compaction,
+            custom_domains: self.custom_domains,
+            custom_ips: self.custom_ips,
+            tuning: self.tuning,
+            resources: self.resources,
+            ..Spec::new(version)
+        }
+    }
+
+    /// The most recent outline among the snapshots of one instance.
+    pub fn newest<'a>(snapshots: impl IntoIterator<Item = &'a super::Snapshot>) -> Option<&'a Self> {
+        let outlined = snapshots.into_iter().filter(|snapshot| snapshot.outline.is_some());
+        outlined.max_by_key(|snapshot| snapshot.taken_at())?.outline.as_deref()
+    }
+}
