@@ -29,6 +29,7 @@ const STATE: Record<string, Tone> = {
   done: 'good',
   success: 'good',
   failed: 'bad',
+  missing: 'bad',
   pending: 'idle',
 }
 

@@ -25,8 +25,16 @@ pub enum Error {
         path: String,
     },
     /// There is no such snapshot.
-    #[error("{instance} has no snapshot {id}")]
+    #[error("snapshot {id} of {instance} is missing: its manifest was not found in the backup storage")]
     NoSnapshot {
+        /// The instance.
+        instance: InstanceId,
+        /// The snapshot.
+        id: SnapshotId,
+    },
+    /// The snapshot's manifest is there and its data is not. The data may still arrive.
+    #[error("snapshot {id} of {instance} is missing: its data was not found in the backup storage")]
+    NoData {
         /// The instance.
         instance: InstanceId,
         /// The snapshot.

@@ -112,6 +112,14 @@ impl Location {
         Self::Folder(data_dir.join("backups"))
     }
 
+    /// Whether both are buckets of one storage service, so that the credentials of one may be tried on the other.
+    pub fn is_same_service(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::S3(own), Self::S3(other)) | (Self::Cos(own), Self::Cos(other)) => own.endpoint == other.endpoint,
+            _ => false,
+        }
+    }
+
     /// The same place with the bucket that a request names; a folder keeps it as a folder within.
     pub fn in_bucket(&self, bucket: &str) -> Result<Self> {
         let name = checked_name(bucket).map_err(|reason| Error::Url { url: bucket.to_owned(), reason })?;
@@ -127,13 +135,13 @@ impl Location {
 impl fmt::Display for Location {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let (scheme, bucket) = match self {
-            Self::Folder(folder) => return write!(f, "file://{}", folder.display()),
+            Self::Folder(folder) => return write!(f, "file://{}", escaped(&folder.to_string_lossy())),
             Self::S3(bucket) => ("s3", bucket),
             Self::Cos(bucket) => ("cos", bucket),
         };
         write!(f, "{scheme}://{}", bucket.name)?;
         if !bucket.prefix.is_empty() {
-            write!(f, "/{}", bucket.prefix)?;
+            write!(f, "/{}", escaped(&bucket.prefix))?;
         }
         let ca_file = bucket.ca_file.as_ref().map(|file| file.display().to_string());
         let style = bucket.virtual_host.then(|| "virtual-host".to_owned());
@@ -142,7 +150,7 @@ impl fmt::Display for Location {
         let mut separator = '?';
         for (name, value) in options {
             if let Some(value) = value {
-                write!(f, "{separator}{name}={value}")?;
+                write!(f, "{separator}{name}={}", escaped(value))?;
                 separator = '&';
             }
         }
@@ -150,13 +158,13 @@ impl fmt::Display for Location {
     }
 }
 
-/// The rules that S3 and COS have in common, which also make it fit to name a folder.
+/// Escapes the characters that [`Location::parse`] would read as syntax.
+fn escaped(text: &str) -> String {
+    text.replace('%', "%25").replace('?', "%3F").replace('&', "%26").replace('@', "%40")
+}
+
 fn checked_name(name: &str) -> Result<String, String> {
-    let good = (3..=63).contains(&name.len())
-        && name.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit() || b"-._".contains(&byte))
-        && name.as_bytes().first().is_some_and(u8::is_ascii_alphanumeric)
-        && !name.contains("..");
-    if good {
+    if cetcd_core::backup::is_bucket_name(name) {
         return Ok(name.to_owned());
     }
     Err("a bucket's name is 3 to 63 of a-z, 0-9, `-` and `.`".to_owned())
@@ -180,6 +188,8 @@ mod tests {
         for url in [
             "file:///var/backups",
             "s3://bucket",
+            "file:///var/100%25%3F",
+            "s3://bucket/a%40b?ca_file=/etc/a%26b.pem",
             "s3://bucket/some/prefix?endpoint=http://127.0.0.1:9000&region=eu-west-1",
             "cos://backups-1250000000/etcd?region=ap-guangzhou",
         ] {

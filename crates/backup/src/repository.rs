@@ -1,5 +1,7 @@
 //! The snapshots that are stored.
 
+mod inventory;
+
 use std::{
     collections::BTreeSet,
     fs::{File, OpenOptions},
@@ -15,6 +17,7 @@ use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;
 
+pub use self::inventory::Inventory;
 use crate::{
     About, BackupKey, Contents, Error, Manifest, ObjectStore, Progress, RestoreTestResult, Result, SnapshotId,
     key::Purpose,
@@ -297,7 +300,7 @@ impl Repository {
         progress.expect(manifest.contents.bytes);
         let name = Part::Data.of(instance, id);
         let missing = |error| match error {
-            Error::NotFound { .. } => subject.damaged("its data are gone"),
+            Error::NotFound { .. } => Error::NoData { instance: instance.clone(), id: id.clone() },
             other => other,
         };
         let data = self.store.read(&name, 0).await.map_err(missing)?;
@@ -316,8 +319,15 @@ impl Repository {
 
     /// Removes what belongs to no manifest and was written before `before`: what a crash left of a snapshot that
     /// was being taken or deleted. Leave an hour, which no upload takes between its data and its manifest.
-    /// Answers the IDs of what was removed.
-    pub async fn collect_orphans(&self, instance: &InstanceId, before: Timestamp) -> Result<Vec<SnapshotId>> {
+    ///
+    /// A half-finished copy of the bucket looks the same, so an orphan is removed only if `may_go` agrees. Also aborts
+    /// uploads that started before `before`. Returns the IDs of the removed orphans.
+    pub async fn collect_orphans(
+        &self,
+        instance: &InstanceId,
+        before: Timestamp,
+        may_go: impl FnMut(&SnapshotId) -> bool,
+    ) -> Result<Vec<SnapshotId>> {
         let mut orphans = BTreeSet::new();
         for part in [Part::Data, Part::RestoreTest] {
             // Looked at before the manifests: what is listed later was finished in between.
@@ -327,6 +337,7 @@ impl Repository {
         for (id, _) in self.ids(Part::Manifest, instance).await? {
             orphans.remove(&id);
         }
+        orphans.retain(may_go);
         for id in &orphans {
             for part in [Part::RestoreTest, Part::Data] {
                 self.store.delete(&part.of(instance, id)).await?;
@@ -335,6 +346,13 @@ impl Repository {
         }
         self.store.sweep(&format!("{instance}/"), before).await?;
         Ok(orphans.into_iter().collect())
+    }
+
+    /// Aborts the uploads of one snapshot that a crashed process left. Call it only while nothing writes that snapshot.
+    pub async fn abort_uploads(&self, instance: &InstanceId, id: &SnapshotId) {
+        if let Err(error) = self.store.sweep(&Part::Data.of(instance, id), Timestamp::MAX).await {
+            tracing::warn!(%instance, snapshot = %id, %error, "cannot abort unfinished uploads");
+        }
     }
 
     /// The IDs of which there is a part, with when it was written.

@@ -159,9 +159,10 @@ async fn a_deletion_that_broke_off_shows_nothing_and_is_cleaned_up() {
     assert_eq!(repository.list(&key(), &instance()).await.unwrap().snapshots.len(), 1);
 
     // What is young may be a snapshot that is just being finished.
-    assert!(repository.collect_orphans(&instance(), Timestamp::UNIX_EPOCH).await.unwrap().is_empty());
+    assert!(repository.collect_orphans(&instance(), Timestamp::UNIX_EPOCH, |_| true).await.unwrap().is_empty());
     assert_eq!(files(&place.join("data")), [".part-abc", "snap-1", "snap-2"]);
-    let gone = repository.collect_orphans(&instance(), Timestamp::MAX).await.unwrap();
+    assert!(repository.collect_orphans(&instance(), Timestamp::MAX, |_| false).await.unwrap().is_empty());
+    let gone = repository.collect_orphans(&instance(), Timestamp::MAX, |_| true).await.unwrap();
     assert_eq!(gone, [id("snap-1")]);
     assert_eq!(files(&place), ["data/snap-2", "manifests/snap-2"]);
     repository.verify(&key(), &instance(), &id("snap-2"), &Progress::default()).await.unwrap();
@@ -177,7 +178,7 @@ async fn data_that_are_gone_are_distinguished_from_a_snapshot_that_never_was() {
         let (repository, id) = (repository.clone(), id(name));
         async move { repository.verify(&key(), &instance(), &id, &Progress::default()).await.unwrap_err() }
     };
-    assert!(matches!(verify("snap-1").await, Error::Damaged { .. }));
+    assert!(matches!(verify("snap-1").await, Error::NoData { .. }));
     assert!(matches!(verify("snap-2").await, Error::NoSnapshot { .. }));
 }
 

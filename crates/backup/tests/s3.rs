@@ -1,4 +1,4 @@
-//! Snapshots in buckets: a real S3 server on loopback, with faults on the way to it. Needs Python 3.
+//! Snapshots in buckets: MinIO on loopback, with faults on the way to it.
 #![allow(clippy::unwrap_used, missing_docs)]
 
 #[path = "support/s3.rs"]
@@ -17,8 +17,8 @@ use support::{about, database, files, id, instance, key, repository, stream};
 
 fn credentials() -> Credentials {
     Credentials {
-        access_key_id: "AKIDEXAMPLE".to_owned(),
-        secret_access_key: "a secret".to_owned().into(),
+        access_key_id: s3::ACCESS_KEY.to_owned(),
+        secret_access_key: s3::SECRET_KEY.to_owned().into(),
         session_token: None,
     }
 }
@@ -38,7 +38,7 @@ impl Bucket {
     async fn make() -> Option<Self> {
         let server = Server::start()?;
         let way = Way::to(&server).await;
-        make_bucket(&way, "backups-1250000000").await;
+        way.make_bucket("backups-1250000000").await;
         let repository = open(&format!("s3://backups-1250000000/some/prefix?endpoint=http://{}", way.address));
         Some(Self { _server: server, way, repository })
     }
@@ -56,13 +56,6 @@ impl Bucket {
         assert!(listing.unusable.is_empty());
         listing.snapshots.iter().map(|stored| stored.manifest.about.id.to_string()).collect()
     }
-}
-
-async fn make_bucket(way: &Way, name: &str) {
-    let client: hyper_util::client::legacy::Client<_, http_body_util::Full<bytes::Bytes>> =
-        hyper_util::client::legacy::Client::builder(hyper_util::rt::TokioExecutor::new()).build_http();
-    let request = http::Request::put(format!("http://{}/{name}", way.address)).body(http_body_util::Full::default());
-    assert!(client.request(request.unwrap()).await.unwrap().status().is_success());
 }
 
 /// A snapshot that takes several parts to upload.
@@ -89,7 +82,7 @@ async fn a_snapshot_of_several_parts_comes_back_to_the_byte() {
     bucket.repository.delete(&instance(), &id("snap-1")).await.unwrap();
     assert_eq!(bucket.listed().await, [""; 0]);
     assert!(matches!(bucket.verify("snap-1").await, Err(Error::NoSnapshot { .. })));
-    assert!(bucket.repository.collect_orphans(&instance(), Timestamp::MAX).await.unwrap().is_empty());
+    assert!(bucket.repository.collect_orphans(&instance(), Timestamp::MAX, |_| true).await.unwrap().is_empty());
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -123,7 +116,7 @@ async fn a_full_bucket_is_reported_as_such_and_nothing_is_listed() {
     bucket.create("snap-1", database(100).snapshot()).await.unwrap_err();
     bucket.way.happened();
     assert_eq!(bucket.listed().await, [""; 0]);
-    assert_eq!(bucket.repository.collect_orphans(&instance(), Timestamp::MAX).await.unwrap(), [id("snap-1")]);
+    assert_eq!(bucket.repository.collect_orphans(&instance(), Timestamp::MAX, |_| true).await.unwrap(), [id("snap-1")]);
     bucket.create("snap-1", database(100).snapshot()).await.unwrap();
     bucket.verify("snap-1").await.unwrap();
 }
@@ -170,4 +163,53 @@ async fn cos_is_spoken_too() {
     assert_eq!(bucket.listed().await, ["snap-1"]);
     bucket.repository.delete(&instance(), &id("snap-1")).await.unwrap();
     assert_eq!(bucket.listed().await, [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn errors_are_classified_by_status_and_code_only() {
+    let Some(bucket) = Bucket::make().await else { return };
+    for (status, code, expected) in [
+        (403, "AccessDenied", "refused"),
+        (400, "InvalidBucketName", "refused"),
+        (503, "SlowDown", "unavailable"),
+        (507, "", "full"),
+        (400, "XMinioAdminBucketQuotaExceeded", "full"),
+    ] {
+        bucket.way.meet(is_put, [Fault::Coded(status, code); 20]);
+        let error = bucket.create("snap-507", database(9).snapshot()).await.unwrap_err();
+        let class = match error {
+            Error::Refused { .. } => "refused",
+            Error::Unavailable { .. } => "unavailable",
+            Error::Full { .. } => "full",
+            _ => "other",
+        };
+        assert_eq!(class, expected, "{error}");
+        assert!(error.to_string().contains(&format!("HTTP {status}: {code}")), "{error}");
+        bucket.way.happened();
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn sweep_aborts_only_old_uploads_under_its_prefix() {
+    let Some(bucket) = Bucket::make().await else { return };
+    let port = bucket.way.address.port();
+    for url in [
+        format!("s3://backups-1250000000/some/prefix?endpoint=http://127.0.0.1:{port}"),
+        format!("cos://backups-1250000000?endpoint=http://localhost:{port}"),
+    ] {
+        let objects = store::open_with(&Location::parse(&url).unwrap(), Some(&credentials())).unwrap();
+        for name in ["ours/data/a", "ours/data/ab", "ours-not/data/a"] {
+            let mut object = objects.create(name).await.unwrap();
+            for _ in 0..3 {
+                object.write(vec![0; 8 << 20].into()).await.unwrap();
+            }
+            // As after a crash.
+            std::mem::forget(object);
+        }
+        assert_eq!(objects.sweep("ours/", Timestamp::UNIX_EPOCH).await.unwrap(), 0, "{url}");
+        assert_eq!(objects.sweep("ours/data/a", Timestamp::MAX).await.unwrap(), 1, "{url}");
+        assert_eq!(objects.sweep("ours/", Timestamp::MAX).await.unwrap(), 1, "{url}");
+        assert_eq!(objects.sweep("ours/", Timestamp::MAX).await.unwrap(), 0, "{url}");
+        assert_eq!(objects.sweep("ours-not/", Timestamp::MAX).await.unwrap(), 1, "{url}");
+    }
 }

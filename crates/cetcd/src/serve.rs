@@ -19,7 +19,7 @@ use cetcd_agent::Remote;
 use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
 use cetcd_controller::{
     Metrics, OpenedCertificates, PkiIssuer, Refreshes, TaskMetrics, World,
-    backups::{BackupMetrics, Slots, StoredBackups},
+    backups::{BackupMetrics, Slots, StorageProbe, StoredBackups},
     prometheus::PrometheusWorld,
 };
 use cetcd_core::{
@@ -146,6 +146,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
     let streams = EventStreams::new(Arc::clone(&base.view), stop.clone());
+    let probe = storage_probe(&base, &backups);
     let service = service(&base, (members, live), backups, &monitor, &streams, &accounts)?;
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -183,6 +184,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         world,
         metrics: controller_metrics,
         meter,
+        probe,
         prometheus,
         #[cfg(feature = "kubernetes")]
         resources,
@@ -242,11 +244,16 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     stop.cancel();
     background.close();
     background.wait().await;
-    copies.finish().await;
+    tokio::join!(copies.finish(), cetcd_backup::store::wait_for_aborts());
     state.close().await?;
     checked?;
     tracing::info!("stopped; members and endpoints go on");
     Ok(())
+}
+
+fn storage_probe(base: &Base, backups: &Arc<StoredBackups>) -> StorageProbe {
+    let (view, clock) = (Arc::clone(&base.view), Arc::clone(&base.clock));
+    StorageProbe { backups: Arc::clone(backups), store: base.fenced(), view, clock }
 }
 
 /// What copies the audit log, where that is wanted.
@@ -368,7 +375,7 @@ fn service(
     streams: &Arc<EventStreams>,
     accounts: &Arc<Accounts>,
 ) -> Result<Service> {
-    let settings = &base.settings;
+    let (settings, storage) = (&base.settings, Arc::clone(&backups));
     Ok(Service {
         store: RequestStore::new(Arc::clone(&base.store)),
         view: Arc::clone(&base.view),
@@ -386,6 +393,10 @@ fn service(
         transfers: Arc::new(move |what| {
             let progress = backups.transferred(what)?;
             Some(Transferred { bytes: progress.done(), expected: progress.total() })
+        }),
+        locate: Arc::new(move |snapshot| {
+            let storage = Arc::clone(&storage);
+            Box::pin(async move { storage.locate_one(&snapshot).await })
         }),
         key_access: settings.console.keys,
         audit: gateway_options(settings, &base.dir).audit,

@@ -51,6 +51,7 @@ pub fn backups(
     sealer: &Sealer,
     admin: Arc<LiveAdmin>,
 ) -> Result<StoredBackups> {
+    let dir = &std::path::absolute(dir)?;
     let (location, credentials) = place(settings, dir)?;
     // Said at the start, not by the first backup.
     storage(settings, dir)?;
@@ -59,6 +60,7 @@ pub fn backups(
         sealer: sealer.clone(),
         admin,
         work_dir: dir.join(WORK_DIR),
+        data_dir: dir.clone(),
         location,
         credentials,
         clock: Arc::new(SystemClock),

@@ -8,7 +8,7 @@ mod monitoring;
 mod recovery;
 mod restore;
 
-use std::{sync::Arc, time::Duration};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cetcd_core::{
     Instance, InstanceId, Status,
@@ -316,7 +316,7 @@ async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
     monitoring::let_go(world, subject).await?;
     world.admin.forget(id);
     world.members.forget(id).await?;
-    let kept = forget_snapshots(world, &subject.instance.value).await?;
+    let (kept, left) = forget_snapshots(world, &subject.instance.value).await?;
     restore::leave_outline(world, &subject.instance.value).await?;
     let mut txn = subject
         .unless_changed()
@@ -340,6 +340,9 @@ async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
         match task.kind {
             TaskKind::DeleteInstance => {
                 task.advance(task.steps.len(), now);
+                if let Some(last) = task.steps.last_mut() {
+                    last.failure = left.clone().into();
+                }
             }
             _ => task.fail(Fact::InstanceDeleted, now),
         }
@@ -354,25 +357,49 @@ async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
     Ok(())
 }
 
-/// What was taken stays, unless its owner said that it goes with the instance; what was not will not be. Answers whether
-/// anything stays.
-async fn forget_snapshots(world: &World, instance: &Instance) -> Result<bool> {
+/// Keeps the snapshots that were taken, unless they are to be deleted with the instance, and drops the other records. If the
+/// storage fails, the deletion continues: the remaining snapshots stay marked for the backup controller to retry.
+///
+/// Returns whether any record stays, and a report of the snapshots that could not be removed.
+async fn forget_snapshots(world: &World, instance: &Instance) -> Result<(bool, Option<Fact>)> {
     let (id, delete) = (&instance.id, instance.spec.delete_backups);
     let snapshots = records::snapshots(world.store.as_ref(), id).await?;
-    let is_taken = |snapshot: &Record<Snapshot>| snapshot.value.state == SnapshotState::Done;
+    let is_taken = |snapshot: &Snapshot| snapshot.state == SnapshotState::Done;
+    // By location. One failure there is enough, since each may take a timeout.
+    let mut errors = BTreeMap::new();
+    let mut left = Vec::new();
     // One by one: a transaction holds only so many, and nothing asks for another record of what is going away.
-    for record in snapshots.iter().filter(|snapshot| delete || !is_taken(snapshot)) {
-        if delete {
-            world.backups.remove(&record.value).await?;
+    for Record { value: snapshot, revision } in snapshots.iter().filter(|record| delete || !is_taken(&record.value)) {
+        let place = (&snapshot.location, &snapshot.bucket);
+        if delete
+            && !snapshot.record_only
+            && !errors.contains_key(&place)
+            && let Err(error) = world.backups.remove(snapshot).await
+        {
+            errors.insert(place, error.reason);
         }
-        let key = records::snapshot_key(id, &record.value.name);
-        let gone = Txn::new().when(Compare::mod_revision(key.clone(), record.revision)).delete(key);
-        settled(world.store.txn(gone).await?.succeeded, "a snapshot")?;
+        let key = records::snapshot_key(id, &snapshot.name);
+        let txn = Txn::new().when(Compare::mod_revision(key.clone(), *revision));
+        let txn = match errors.get(&place).filter(|_| is_taken(snapshot)) {
+            Some(error) => {
+                let mut marked = Snapshot { deleting: true, ..snapshot.clone() };
+                marked.refuse_removal(error.clone(), world.clock.now());
+                left.push(error.clone());
+                txn.then(records::put_snapshot(&marked))
+            }
+            None => txn.delete(key),
+        };
+        settled(world.store.txn(txn).await?.succeeded, "a snapshot")?;
+    }
+    let count = left.len();
+    if let Some(error) = left.pop() {
+        tracing::warn!(instance = %id, count, error, "snapshots of a deleted instance could not be removed; they will be retried");
+        return Ok((true, Some(Fact::BackupsLeft { count, error })));
     }
     if delete {
         world.backups.forget(id).await?;
     }
-    Ok(!delete && snapshots.iter().any(is_taken))
+    Ok((!delete && snapshots.iter().any(|record| is_taken(&record.value)), None))
 }
 
 /// Writes the status, unless it was written since.

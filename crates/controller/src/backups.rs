@@ -11,24 +11,26 @@ mod controller;
 mod metrics;
 mod moving;
 mod pace;
+mod probing;
 mod slots;
 mod stored;
 mod take;
 
-use std::path::PathBuf;
+use std::{collections::BTreeSet, path::PathBuf};
 
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Contents, Outline, RestoreTestReport, Snapshot},
+    backup::{Contents, Finding, Outline, RestoreTestReport, Snapshot},
 };
 use cetcd_etcd::{Login, admin::Target};
 use cetcd_runtime::Software;
 
 pub use controller::{BackupController, BackupOutcome};
 pub use metrics::BackupMetrics;
+pub use probing::StorageProbe;
 pub use slots::Slots;
-pub use stored::{StorageDependencies, StoredBackups};
+pub use stored::{Moved, StorageDependencies, StoredBackups};
 pub(crate) use take::{Cluster, take_now};
 
 /// Object storage as the controller uses it. Every method may be repeated after any failure or crash and ends in the
@@ -37,17 +39,26 @@ pub(crate) use take::{Cluster, take_now};
 pub trait Backups: Send + Sync + 'static {
     /// Sees to it that the snapshot `snapshot.object` is stored, streamed from the member at `from`; where it is there
     /// already, whole, nothing is asked of the member. Answers what it holds. It is listed only once it is whole.
-    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError>;
+    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Taken, BackupError>;
 
-    /// The snapshots of the instance that are stored whole in `bucket` (the service's own where absent), as records.
-    /// One that cannot be read is left out, and is logged.
+    /// The snapshots of the instance that have a manifest in `bucket` of the configured storage (its own bucket if absent),
+    /// as records. One whose data is not there is marked as missing. One that cannot be read is left out and logged.
     async fn stored(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, BackupError>;
+
+    /// Looks for stored snapshots of one instance in all known locations, and returns a finding for each. A storage's
+    /// error is a finding too.
+    async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<Finding>, BackupError>;
 
     /// Removes the snapshot: first what lists it, then its data. None is fine.
     async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError>;
 
-    /// Removes what tries left in `bucket` that were cut off. Not while one is under way.
-    async fn collect_orphans(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<(), BackupError>;
+    /// Removes what interrupted attempts left in `bucket`, except the `recorded` objects. Not while one is under way.
+    async fn collect_orphans(
+        &self,
+        instance: &InstanceId,
+        bucket: Option<&str>,
+        recorded: &BTreeSet<String>,
+    ) -> Result<(), BackupError>;
 
     /// Removes what the backups of the instance were encrypted with, once none of them is left.
     async fn forget(&self, instance: &InstanceId) -> Result<(), BackupError>;
@@ -72,6 +83,15 @@ pub trait Backups: Send + Sync + 'static {
     async fn clear_restore_tests(&self, _instance: &InstanceId) -> Result<(), BackupError> {
         Ok(())
     }
+}
+
+/// A snapshot that was just stored.
+#[derive(Debug, Clone)]
+pub struct Taken {
+    /// Its contents.
+    pub contents: Contents,
+    /// Where it was written.
+    pub location: String,
 }
 
 /// The member that a snapshot is taken from.
@@ -108,6 +128,8 @@ pub enum Cause {
     Passing,
     /// What was given for it is wrong: it fails as often as it is tried.
     Refused,
+    /// The storage refuses the request until someone fixes the bucket or the credentials.
+    Denied,
     /// What is stored is damaged, for good.
     Damaged,
     /// It is not in the storage.

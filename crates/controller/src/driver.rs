@@ -183,9 +183,8 @@ impl Controller {
             let reconciler = reconciler.with_view(Arc::clone(&self.view));
             reconcilers.add(id.clone(), |_| Reconciling { reconciler, pace: pace() });
         }
-        // Of an instance that is gone, backups may be left that are to be removed.
-        let is_to_be_removed = || self.view.snapshots_of(id).iter().any(|snapshot| snapshot.deleting);
-        if !backup_controllers.has(id) && (is_there || is_to_be_removed()) {
+        // The backups of a deleted instance are still checked, and removed on request.
+        if !backup_controllers.has(id) && (is_there || !self.view.snapshots_of(id).is_empty()) {
             backup_controllers.add(id.clone(), |woken| BackingUp {
                 controller: BackupController::new(world, id.clone()).woken_by(woken),
                 leadership: Arc::clone(&self.world.leadership),

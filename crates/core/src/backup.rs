@@ -8,16 +8,20 @@
 //! ```
 
 pub mod health;
+pub mod location;
 mod outline;
 pub mod plan;
 pub mod policy;
 mod restore_test;
 pub mod retention;
 pub mod snapshot;
+mod storage;
 #[cfg(test)]
 pub(crate) mod testing;
 
+pub use location::{Finding, Trouble, TroubleKind};
 pub use outline::Outline;
 pub use policy::{Policy, Tiers};
 pub use restore_test::{RestoreFindings, RestoreTest};
 pub use snapshot::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState};
+pub use storage::{DEFAULT_POLICY, StorageFailure, StorageHealth, bucket_for_requests, buckets_in_use, is_bucket_name};

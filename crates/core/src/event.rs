@@ -202,6 +202,10 @@ kinds! {
     BackupRemoved,
     /// The storage refused to remove a snapshot.
     BackupKept,
+    /// A snapshot's objects were not found in the storage.
+    BackupMissing,
+    /// A missing snapshot was found again.
+    BackupFound,
     /// A snapshot passed its restore test.
     DrillPassed,
     /// A snapshot does not restore.

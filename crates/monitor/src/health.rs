@@ -42,6 +42,7 @@ impl Monitor {
         if status.is_some_and(|status| status.observed_generation > 0) {
             let (policies, snapshots) = (view.policies_of(id), view.snapshots_of(id));
             conditions.extend(backup::health::conditions(instance, &policies, &snapshots, now));
+            conditions.push(backup::health::storage(instance, &policies, &view.backup_storage()));
         }
         conditions
     }

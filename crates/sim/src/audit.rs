@@ -7,7 +7,7 @@ use std::{
 
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
-    backup::{Snapshot, SnapshotState},
+    backup::{Policy, Snapshot, SnapshotState},
     recovery::QuorumLoss,
     task::{StepState, TaskKind, TaskState},
 };
@@ -29,6 +29,8 @@ pub(crate) struct Audit {
     pub addresses: BTreeMap<SocketAddr, InstanceId>,
     /// By instance and name.
     pub snapshots: BTreeMap<(InstanceId, String), Snapshot>,
+    /// By key.
+    pub policies: BTreeMap<String, Policy>,
     /// Policies and secrets: keys only.
     pub others: BTreeMap<String, InstanceId>,
     /// Keys of events.
@@ -82,6 +84,10 @@ impl Audit {
                 };
                 touched.push(id);
             } else if let Some(id) = owner(&key) {
+                match entry.as_ref().filter(|_| key.starts_with(POLICIES)).and_then(|entry| self.read(entry)) {
+                    Some(policy) => drop(self.policies.insert(key.clone(), policy)),
+                    None => drop(self.policies.remove(&key)),
+                }
                 match entry {
                     Some(_) => drop(self.others.insert(key, id.clone())),
                     None => drop(self.others.remove(&key)),
@@ -257,6 +263,9 @@ impl Audit {
             self.violation(format!(
                 "the newest good snapshot of {id}, {name}, is given up though nobody asked for that"
             ));
+        }
+        if host.backups_observe {
+            self.violations.extend(crate::storage::wrong_deletion(self, host, &next));
         }
         self.snapshots.insert(place, next);
     }

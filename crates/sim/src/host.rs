@@ -61,6 +61,8 @@ pub(crate) struct Host {
     pub quarantined: BTreeMap<InstanceId, BTreeMap<String, Data>>,
     /// The object storage, by instance and name.
     pub stored: BTreeMap<(InstanceId, String), Stored>,
+    /// The locations of the object storage.
+    pub storage: crate::storage::Storage,
     /// The copies that restores have on the machine, by restore.
     pub fetched: BTreeMap<String, Contents>,
     pub violations: Vec<String>,

@@ -42,6 +42,7 @@ pub mod services;
 mod settled;
 mod sim;
 mod snapshot;
+pub mod storage;
 mod trace;
 
 pub use by_hand::Edit;

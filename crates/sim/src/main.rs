@@ -1,40 +1,35 @@
 //! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`; with lost stores,
-//! `--services A..B`.
+//! `--services A..B`; with failing backup storage, `--storage A..B`.
 
-use std::{io::Write, process::ExitCode};
+use std::{fmt::Debug, io::Write, ops::Range, process::ExitCode};
 
 use cetcd_sim::{
-    replicas,
+    Flaw, replicas,
     scenario::{self, Options},
-    services,
+    services::{self, Without},
+    storage,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    if let ["--replicas", range] = words.as_slice()
-        && let Some(mut seeds) = several(range)
+    if let [flag, range] = words.as_slice()
+        && let Some(seeds) = several(range)
     {
-        let mut counts = replicas::Counts::default();
-        if let Err(failure) = seeds.try_for_each(|seed| replicas::run(seed, true, &mut counts)) {
-            print(&[failure]);
-            return ExitCode::FAILURE;
+        match *flag {
+            "--replicas" => {
+                return run_seeds(seeds, "three control planes", |seed, counts| replicas::run(seed, true, counts));
+            }
+            "--services" => {
+                return run_seeds(seeds, "lost stores", |seed, counts| services::run(seed, Without::Nothing, counts));
+            }
+            "--storage" => {
+                return run_seeds(seeds, "failing storage", |seed, counts| storage::run(seed, Flaw::None, counts));
+            }
+            _ => {}
         }
-        eprintln!("seeds {range} with three control planes: nothing wrong; {counts:?}");
-        return ExitCode::SUCCESS;
-    }
-    if let ["--services", range] = words.as_slice()
-        && let Some(mut seeds) = several(range)
-    {
-        let mut counts = services::Counts::default();
-        if let Err(failure) = seeds.try_for_each(|seed| services::run(seed, services::Without::Nothing, &mut counts)) {
-            print(&[failure]);
-            return ExitCode::FAILURE;
-        }
-        eprintln!("seeds {range} with lost stores: nothing wrong; {counts:?}");
-        return ExitCode::SUCCESS;
     }
     let (seeds, trace) = match words.as_slice() {
         ["--seed", seed] => (one(seed), false),
@@ -73,6 +68,21 @@ fn main() -> ExitCode {
     }
 }
 
+/// Runs one of the smaller simulations and prints how often each fault occurred.
+fn run_seeds<Counts: Default + Debug>(
+    seeds: Range<u64>,
+    faults: &str,
+    run: impl Fn(u64, &mut Counts) -> Result<(), String>,
+) -> ExitCode {
+    let mut counts = Counts::default();
+    if let Err(failure) = seeds.clone().try_for_each(|seed| run(seed, &mut counts)) {
+        print(&[failure]);
+        return ExitCode::FAILURE;
+    }
+    eprintln!("seeds {seeds:?} with {faults}: no violation; {counts:?}");
+    ExitCode::SUCCESS
+}
+
 /// Data goes to standard output. A reader that has seen enough closes it, which is no failure.
 fn print(lines: &[String]) {
     let mut out = std::io::stdout().lock();
@@ -83,12 +93,12 @@ fn print(lines: &[String]) {
     }
 }
 
-fn one(seed: &str) -> Option<std::ops::Range<u64>> {
+fn one(seed: &str) -> Option<Range<u64>> {
     let seed: u64 = seed.parse().ok()?;
     Some(seed..seed.checked_add(1)?)
 }
 
-fn several(range: &str) -> Option<std::ops::Range<u64>> {
+fn several(range: &str) -> Option<Range<u64>> {
     let (from, to) = range.split_once("..")?;
     Some(from.parse().ok()?..to.parse().ok()?)
 }

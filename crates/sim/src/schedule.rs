@@ -65,7 +65,7 @@ enum Stage {
 /// Whether a snapshot is there, tested, or failed. None is taken of an instance that is gone or does not serve, nor of one
 /// whose members an older store does not know, nor for a change that waits for a person.
 fn is_settled(snapshot: &Snapshot, state: &State) -> bool {
-    let verified = snapshot.state != SnapshotState::Done || snapshot.restore_test.is_some();
+    let verified = snapshot.state != SnapshotState::Done || snapshot.restore_test.is_some() || snapshot.is_missing();
     let is_taken = state.host.serving_cluster(&snapshot.instance, state.now).is_some()
         && !state.outdated.contains(&snapshot.instance)
         && (snapshot.is_independent() || !state.waits_for_a_person(&snapshot.instance));
@@ -222,7 +222,7 @@ impl Schedule {
     /// A driver for each instance; those whose instance is wanted otherwise wake.
     fn attend(&mut self) {
         let state = self.sim.state();
-        let of_gone = state.audit.snapshots.values().filter(|snapshot| snapshot.deleting).map(|s| &s.instance);
+        let of_gone = state.audit.snapshots.values().map(|snapshot| &snapshot.instance);
         for id in state.audit.instances.keys().chain(of_gone).filter(|_| self.keeps_backups) {
             self.backup_controllers.entry(id.clone()).or_insert_with(|| {
                 let controller = Box::new(BackupController::new(self.world.clone(), id.clone()));
@@ -250,10 +250,13 @@ impl Schedule {
     fn continue_backups(&mut self, id: InstanceId) {
         let Some(backing_up) = self.backup_controllers.remove(&id) else { return };
         let mut pending: Pending<(Box<BackupController>, Result<BackupOutcome>)> = match backing_up.stage {
-            BackupStage::Idle { mut controller, .. } => Box::pin(async move {
-                let outcome = controller.reconcile().await;
-                (controller, outcome)
-            }),
+            BackupStage::Idle { mut controller, .. } => {
+                self.sim.state().host.storage.unchanged_for.insert(id.clone());
+                Box::pin(async move {
+                    let outcome = controller.reconcile().await;
+                    (controller, outcome)
+                })
+            }
             BackupStage::Busy(pending) => pending,
         };
         self.sim.state().host.backups_observe = true;

@@ -59,6 +59,10 @@ pub enum Flaw {
     DoubtIsLoss,
     /// The controller takes data for lost that one observation did not find.
     OneObservationIsEnough,
+    /// Snapshots are never looked for, and a restore test that finds no objects fails.
+    AbsenceIsDamage,
+    /// Snapshots are assumed to be where their records say.
+    TrustsSnapshotRecords,
 }
 
 /// Everything that changes.

@@ -8,6 +8,8 @@
 //! | `/policies/{id}/{name}` | [`SnapshotPolicy`] | both |
 //! | `/snapshots/{id}/{name}` | [`Snapshot`]; outlives its instance | both |
 //! | `/backup-keys/{id}` | what backups of the instance are encrypted with, sealed; outlives it too | the controller |
+//! | `/backup-locations` | the backup locations that were used and their credentials, sealed | the controller |
+//! | `/backup-storage` | [`StorageHealth`](cetcd_core::backup::StorageHealth) | the controller |
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |
 //! | `/alerts/{webhook}/{alert}` | an alert that a webhook received, and not its end yet | the delivery of alerts |
 //! | `/secrets/{id}/{name}` | sealed bytes | both |
@@ -27,7 +29,7 @@ mod decode;
 
 use std::net::SocketAddr;
 
-pub use cetcd_core::backup::Policy as SnapshotPolicy;
+pub use cetcd_core::backup::{DEFAULT_POLICY, Policy as SnapshotPolicy};
 use cetcd_core::{
     Instance, InstanceId, PrometheusId, Status, Task,
     backup::Snapshot,
@@ -50,6 +52,10 @@ pub const TASKS: &str = "/tasks/";
 pub const POLICIES: &str = "/policies/";
 /// Prefix of every snapshot.
 pub const SNAPSHOTS: &str = "/snapshots/";
+/// Key of the backup locations that were used and their credentials, sealed.
+pub const BACKUP_LOCATIONS: &str = "/backup-locations";
+/// Key of the result of the latest storage probes.
+pub const BACKUP_STORAGE: &str = "/backup-storage";
 /// Prefix of every secret of an instance.
 pub const SECRETS: &str = "/secrets/";
 /// Prefix of every event.
@@ -180,9 +186,6 @@ pub fn prometheus_secrets_key(id: &PrometheusId) -> String {
 pub fn quota_key(account: &str, region: &str) -> String {
     format!("/quota/{account}/{region}")
 }
-
-/// Name of the policy that creation makes.
-pub const DEFAULT_POLICY: &str = "default-backup-policy";
 
 /// The CA of an instance and all that it issued. Sealed as one record.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -12,7 +12,7 @@ use std::{
 
 use cetcd_core::{
     Instance, InstanceId, PrometheusId, Status, Task,
-    backup::Snapshot,
+    backup::{Snapshot, StorageHealth},
     prometheus::{Prometheus, PrometheusStatus, wanted_by},
 };
 use futures::FutureExt;
@@ -34,8 +34,9 @@ use crate::{
 const CHANGES: usize = 1024;
 
 /// What the view is made of. Events, usage and secrets are most of the store, and it needs none of them.
-static SHOWN: [Selection; 9] = [
+static SHOWN: [Selection; 10] = [
     Selection::Entries(LEADER),
+    Selection::Entries(records::BACKUP_STORAGE),
     Selection::Entries(INSTANCES),
     Selection::Entries(STATUS),
     Selection::Entries(TASKS),
@@ -101,6 +102,7 @@ struct Tables {
     tasks: Tasks,
     policies: BTreeMap<(InstanceId, String), Arc<SnapshotPolicy>>,
     snapshots: BTreeMap<(InstanceId, String), Arc<Snapshot>>,
+    backup_storage: Arc<StorageHealth>,
     prometheus: BTreeMap<PrometheusId, Arc<Prometheus>>,
     prometheus_status: BTreeMap<PrometheusId, Arc<PrometheusStatus>>,
 }
@@ -364,6 +366,11 @@ impl View {
         of(&self.read().snapshots, id)
     }
 
+    /// The result of the latest storage probes.
+    pub fn backup_storage(&self) -> Arc<StorageHealth> {
+        Arc::clone(&self.read().backup_storage)
+    }
+
     /// Every Prometheus instance of ours, by ID.
     pub fn prometheus(&self) -> Vec<Arc<Prometheus>> {
         self.read().prometheus.values().cloned().collect()
@@ -440,6 +447,8 @@ impl Tables {
             self.prometheus.insert(id, Arc::new(records::decode(entry)?.value));
         } else if let Some(id) = entry.key.strip_prefix(PROMETHEUS_STATUS).and_then(PrometheusId::parse) {
             self.prometheus_status.insert(id, Arc::new(records::decode(entry)?.value));
+        } else if entry.key == records::BACKUP_STORAGE {
+            self.backup_storage = Arc::new(records::decode(entry)?.value);
         }
         Ok(())
     }

@@ -3,6 +3,7 @@
 import hashlib
 import hmac
 import http.client
+import json
 import os
 import shutil
 import ssl
@@ -10,7 +11,7 @@ import subprocess
 import tempfile
 from datetime import UTC, datetime
 from pathlib import Path
-from urllib.parse import quote
+from urllib.parse import quote, urlencode
 from xml.etree import ElementTree
 
 import pytest
@@ -62,9 +63,24 @@ class Minio:
         self.end()
 
     def start(self):
-        environment = {"PATH": os.environ["PATH"], "HOME": str(self.folder), "MINIO_ROOT_USER": ACCESS_KEY, "MINIO_ROOT_PASSWORD": self.secret,
-                       "MINIO_UPDATE": "off", "MINIO_BROWSER": "off", "MINIO_CALLHOME_ENABLE": "off"}
-        command = [self.program, "server", str(self.folder / "data"), "--address", f"127.0.0.1:{self.port}", "--certs-dir", str(self.folder / "certs")]
+        environment = {
+            "PATH": os.environ["PATH"],
+            "HOME": str(self.folder),
+            "MINIO_ROOT_USER": ACCESS_KEY,
+            "MINIO_ROOT_PASSWORD": self.secret,
+            "MINIO_UPDATE": "off",
+            "MINIO_BROWSER": "off",
+            "MINIO_CALLHOME_ENABLE": "off",
+        }
+        command = [
+            self.program,
+            "server",
+            str(self.folder / "data"),
+            "--address",
+            f"127.0.0.1:{self.port}",
+            "--certs-dir",
+            str(self.folder / "certs"),
+        ]
         with (self.folder / "log").open("ab") as log:
             self.process = subprocess.Popen(command, env=environment, stdin=subprocess.DEVNULL, stdout=log, stderr=log)
         until("MinIO is ready", self._is_ready, 120, 0.05)
@@ -85,8 +101,20 @@ class Minio:
 
     def settings(self, bucket=BUCKET, prefix=PREFIX, endpoint=None):
         """The environment that makes serve and host commands keep backups here."""
-        return {"CETCD_BACKUP_URL": self.url(bucket, prefix, endpoint), "CETCD_BACKUP_ACCESS_KEY_ID": ACCESS_KEY,
-                "CETCD_BACKUP_SECRET_ACCESS_KEY": self.secret, "AWS_EC2_METADATA_DISABLED": "true"}
+        return {
+            "CETCD_BACKUP_URL": self.url(bucket, prefix, endpoint),
+            "CETCD_BACKUP_ACCESS_KEY_ID": ACCESS_KEY,
+            "CETCD_BACKUP_SECRET_ACCESS_KEY": self.secret,
+            "AWS_EC2_METADATA_DISABLED": "true",
+        }
+
+    def credentials_for(self, *actions):
+        """Settings with temporary credentials that allow only these S3 actions."""
+        policy = {"Version": "2012-10-17", "Statement": [{"Effect": "Allow", "Action": actions, "Resource": "arn:aws:s3:::*"}]}
+        form = urlencode({"Action": "AssumeRole", "Version": "2011-06-15", "Policy": json.dumps(policy)})
+        issued = ElementTree.fromstring(self.request("POST", "", body=form.encode(), service="sts"))
+        names = {"ACCESS_KEY_ID": "AccessKeyId", "SECRET_ACCESS_KEY": "SecretAccessKey", "SESSION_TOKEN": "SessionToken"}
+        return {f"CETCD_BACKUP_{setting}": issued.findtext(f".//{{*}}{field}") for setting, field in names.items()}
 
     def make_bucket(self, bucket):
         self.request("PUT", bucket)
@@ -115,20 +143,25 @@ class Minio:
         page = ElementTree.fromstring(self.request("GET", bucket, query={"uploads": ""}))
         return sorted(key.text for key in page.findall("{*}Upload/{*}Key"))
 
-    def request(self, method, bucket, key="", query=None, body=b""):
+    def request(self, method, bucket, key="", query=None, body=b"", service="s3"):
         """Sends a request signed with Signature Version 4. Returns the response body, or raises `S3Error`."""
         path = quote(f"/{bucket}/{key}" if key else f"/{bucket}")
         query = "&".join(f"{quote(name, safe='')}={quote(value, safe='')}" for name, value in sorted((query or {}).items()))
         now, digest = datetime.now(UTC).strftime("%Y%m%dT%H%M%SZ"), hashlib.sha256(body).hexdigest()
         headers = {"host": f"127.0.0.1:{self.port}", "x-amz-content-sha256": digest, "x-amz-date": now}
-        names, scope = ";".join(headers), f"{now[:8]}/us-east-1/s3/aws4_request"
+        names, scope = ";".join(headers), f"{now[:8]}/us-east-1/{service}/aws4_request"
         canonical = "\n".join([method, path, query, *(f"{name}:{value}" for name, value in headers.items()), "", names, digest])
         signature = f"AWS4{self.secret}".encode()
         for part in [*scope.split("/"), f"AWS4-HMAC-SHA256\n{now}\n{scope}\n{hashlib.sha256(canonical.encode()).hexdigest()}"]:
             signature = hmac.digest(signature, part.encode(), "sha256")
         headers["authorization"] = f"AWS4-HMAC-SHA256 Credential={ACCESS_KEY}/{scope}, SignedHeaders={names}, Signature={signature.hex()}"
+        if service == "sts":
+            headers["content-type"] = "application/x-www-form-urlencoded"
         if self.tls:
-            connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=60, context=ssl.create_default_context(cafile=self.tls[0]))
+            # The certificate may name the host only in its common name, which Python does not accept for an address.
+            context = ssl.create_default_context(cafile=self.tls[0])
+            context.check_hostname = False
+            connection = http.client.HTTPSConnection("127.0.0.1", self.port, timeout=60, context=context)
         else:
             connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=60)
         try:

@@ -13,6 +13,7 @@ export const snapshots = {
   'snapshots.title': 'Snapshots',
   'snapshots.attempts': 'Attempts',
   'snapshots.due': 'Next by policy',
+  'snapshots.location': 'Location',
   'snapshots.never': 'No policy',
   'snapshots.newest': 'Newest snapshot',
   'snapshots.noneYet': 'None yet',

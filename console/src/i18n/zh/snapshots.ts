@@ -14,6 +14,7 @@ export const snapshots: Record<keyof typeof en, string> = {
   'snapshots.title': '快照',
   'snapshots.attempts': '尝试次数',
   'snapshots.due': '策略的下一次',
+  'snapshots.location': '存放位置',
   'snapshots.never': '无策略',
   'snapshots.newest': '最新快照',
   'snapshots.noneYet': '暂无',

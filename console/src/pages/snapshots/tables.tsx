@@ -40,6 +40,7 @@ export function SnapshotTable({ snapshots, actions }: { snapshots: Snapshot[]; a
                   </div>
                 )}
                 {snapshot.FailedMsg && <div className="problem">{snapshot.FailedMsg}</div>}
+                {snapshot.StorageMsg && <div className="problem">{snapshot.StorageMsg}</div>}
               </>
             ),
           },
@@ -67,6 +68,8 @@ function Details({ snapshot }: { snapshot: Snapshot }) {
       <dd>{snapshot.Revision ?? '–'}</dd>
       <dt>{t('snapshots.stored')}</dt>
       <dd>{bytes(snapshot.StoredSize)}</dd>
+      <dt>{t('snapshots.location')}</dt>
+      <dd>{snapshot.Location ? <Copyable text={snapshot.Location} /> : '–'}</dd>
       <dt>SHA-256</dt>
       <dd>{snapshot.Sha256 ? <Copyable text={snapshot.Sha256} /> : '–'}</dd>
       <dt>{t('column.took')}</dt>
@@ -127,6 +130,7 @@ function Proof({ snapshot }: { snapshot: Snapshot }) {
         </span>
       )}
       {snapshot.ProofMsg && <div className="problem">{snapshot.ProofMsg}</div>}
+      {snapshot.ProofBlockedMsg && !snapshot.StorageMsg && <div className="problem">{snapshot.ProofBlockedMsg}</div>}
     </div>
   )
 }

@@ -31,9 +31,11 @@ action! {
             /// Download progress of the snapshot that is being restored to this instance. Null if no download is in
             /// progress.
             "Restoring" restoring: Option<EtcdRestoreTransfer>;
+            /// Why the storage for the instance's new backups failed its last probe; empty if it passed.
+            "StorageMsg" storage_msg: String => example("");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":""}],"TotalCount":1,"Policies":[],"Restoring":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Backups":[{"Name":"test","State":"done","Origin":"manual","Policy":null,"Version":"v3.5.16","Revision":4711,"Keys":1200,"Size":1048576,"StoredSize":204800,"Sha256":"","TransferredBytes":null,"ExpectedBytes":null,"RequestedAt":"2026-11-23T10:00:00Z","StartedAt":"2026-11-23T10:00:00Z","EndedAt":"2026-11-23T10:00:02Z","SharedWith":[],"Attempts":1,"FailedMsg":"","ProofState":"passed","ProvedAt":"2026-11-23T10:00:09Z","ProofMillis":4200,"ProofMsg":"","Location":"s3://backups/cetcd","StorageMsg":"","ProofBlockedMsg":""}],"TotalCount":1,"Policies":[],"Restoring":null,"StorageMsg":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -117,6 +119,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Name of the snapshot, 1 to 128 characters.
             "SnapshotName" snapshot_name: String => length(1, 128), example("test");
+            /// Delete only the record and leave any objects in the storage. Use it if the storage is gone for good.
+            "RecordOnly" record_only: Option<bool> => example("false");
         }
         response: DeleteEtcdSnapshotResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","SnapshotName":"test"}"#,

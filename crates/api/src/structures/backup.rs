@@ -7,8 +7,10 @@ structure! {
     out EtcdBackup {
         /// Name of the snapshot.
         "Name" name: String => example("test");
-        /// State of the backup.
-        "State" state: String => values(&["pending", "running", "done", "failed", "deleting"]), example("done");
+        /// State of the snapshot. `missing` means that it was taken, but its objects are not found in the storage. It
+        /// returns to `done` when they are found again.
+        "State" state: String => values(&["pending", "running", "done", "failed", "deleting", "missing"]),
+            example("done");
         /// What triggered the backup.
         "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore"]),
             example("manual");
@@ -51,6 +53,13 @@ structure! {
         "ProofMillis" proof_millis: Option<u64> => example("4200");
         /// The problem that the restore test found. Empty if there was none.
         "ProofMsg" proof_msg: String => example("");
+        /// Where the snapshot's objects were written or last found. `$DATA_DIR` stands for the service's data directory.
+        /// Null until they were found.
+        "Location" location: Option<String> => example("s3://backups/cetcd");
+        /// Why the snapshot's objects cannot be found, read or deleted at present; empty otherwise.
+        "StorageMsg" storage_msg: String => example("");
+        /// Why the last attempt at a restore test could not run; empty otherwise. The test is retried.
+        "ProofBlockedMsg" proof_blocked_msg: String => example("");
     }
 }
 

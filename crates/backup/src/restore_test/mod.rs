@@ -31,10 +31,8 @@ enum Ended {
 impl From<Error> for Ended {
     fn from(error: Error) -> Self {
         match error {
-            // What the tool or the storage finds wrong with the snapshot.
-            Error::Damaged { .. } | Error::Newer { .. } | Error::Tool { .. } | Error::NoSnapshot { .. } => {
-                Self::Failed(error.to_string())
-            }
+            // Missing objects and a newer format say nothing about the data.
+            Error::Damaged { .. } | Error::Tool { .. } => Self::Failed(error.to_string()),
             other => Self::NotMade(other),
         }
     }
@@ -91,7 +89,10 @@ impl Repository {
             keys,
             hash_kv,
         };
-        self.record_restore_test(key, instance, id, &result).await?;
+        // An earlier location may be read-only. The result is valid anyway, and the caller records it too.
+        if let Err(error) = self.record_restore_test(key, instance, id, &result).await {
+            tracing::warn!(%instance, snapshot = %id, %error, "cannot store the restore test result beside the snapshot");
+        }
         let (passed, ms) = (result.passed(), result.total_ms());
         match &result.outcome {
             RestoreTestOutcome::Passed => {

@@ -30,12 +30,16 @@ use hyper_util::{
 use opendal::{Buffer, HttpBody, HttpTransport};
 use rustls::{
     ClientConfig, RootCertStore,
+    client::WebPkiServerVerifier,
     pki_types::{CertificateDer, pem::PemObject},
 };
 use sync_wrapper::SyncStream;
 use tower::Service;
 
-use super::proxy::{self, Proxied};
+use super::{
+    proxy::{self, Proxied},
+    trust::Verifier,
+};
 use crate::location::Bucket;
 
 /// How long a connection may take, with its TLS.
@@ -59,11 +63,19 @@ impl Transport {
         tcp.set_connect_timeout(Some(CONNECT_LIMIT));
         tcp.set_nodelay(true);
         tcp.set_keepalive(Some(Duration::from_secs(30)));
-        let tls = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let (roots, trusted) = roots(bucket)?;
+        let tls = ClientConfig::builder_with_provider(Arc::clone(&provider))
             .with_safe_default_protocol_versions()
-            .map_err(io::Error::other)?
-            .with_root_certificates(roots(bucket)?)
-            .with_no_client_auth();
+            .map_err(io::Error::other)?;
+        let tls = if trusted.is_empty() {
+            tls.with_root_certificates(roots)
+        } else {
+            let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+            let verifier = Verifier { chains: chains.map_err(io::Error::other)?, trusted };
+            tls.dangerous().with_custom_certificate_verifier(Arc::new(verifier))
+        };
+        let tls = tls.with_no_client_auth();
         let rules = Arc::new(Matcher::from_env());
         let connector = HttpsConnectorBuilder::new()
             .with_tls_config(tls)
@@ -78,8 +90,9 @@ impl Transport {
     }
 }
 
-/// The machine's roots and those of the bucket's file. A service without TLS needs none.
-fn roots(bucket: &Bucket) -> io::Result<RootCertStore> {
+/// The machine's roots and those of `ca_file`, and the latter by themselves. A service without TLS needs none.
+fn roots(bucket: &Bucket) -> io::Result<(RootCertStore, Vec<CertificateDer<'static>>)> {
+    let mut trusted = Vec::new();
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(rustls_native_certs::load_native_certs().certs);
     if let Some(file) = &bucket.ca_file {
@@ -88,7 +101,9 @@ fn roots(bucket: &Bucket) -> io::Result<RootCertStore> {
         };
         let pem = fs::read(file).map_err(|error| bad(&error))?;
         for authority in CertificateDer::pem_slice_iter(&pem) {
-            roots.add(authority.map_err(|error| bad(&error))?).map_err(|error| bad(&error))?;
+            let authority = authority.map_err(|error| bad(&error))?;
+            roots.add(authority.clone()).map_err(|error| bad(&error))?;
+            trusted.push(authority);
         }
     }
     let is_plain = bucket.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
@@ -97,7 +112,7 @@ fn roots(bucket: &Bucket) -> io::Result<RootCertStore> {
             "this machine has no trusted CA certificates: install the package ca-certificates, or give it ca_file",
         ));
     }
-    Ok(roots)
+    Ok((roots, trusted))
 }
 
 impl HttpTransport for Transport {
@@ -119,15 +134,29 @@ impl HttpTransport for Transport {
     }
 }
 
-/// Worth another try: nothing was said, or not to its end.
+/// A request that got no complete response. It is retried unless the certificate was rejected.
 fn broken(doing: &'static str, error: &dyn std::error::Error) -> opendal::Error {
     let mut reason = error.to_string();
     let mut source = error.source();
+    let mut is_untrusted = false;
     while let Some(cause) = source {
+        is_untrusted |= is_bad_certificate(cause);
         reason = format!("{reason}: {cause}");
         source = cause.source();
     }
+    if is_untrusted {
+        let message = format!("{reason}; `ca_file` must hold the server's certificate or its CA, valid for this host");
+        return opendal::Error::new(opendal::ErrorKind::ConfigInvalid, message);
+    }
     opendal::Error::new(opendal::ErrorKind::Unexpected, format!("cannot {doing}: {reason}")).set_temporary()
+}
+
+/// `io::Error::source` skips the error that it wraps, so the wrappers are opened here.
+fn is_bad_certificate(error: &(dyn std::error::Error + 'static)) -> bool {
+    match error.downcast_ref::<io::Error>().and_then(io::Error::get_ref) {
+        Some(inner) => is_bad_certificate(inner),
+        None => matches!(error.downcast_ref(), Some(rustls::Error::InvalidCertificate(_))),
+    }
 }
 
 /// Resolves names by the system, and all of `localhost` to this machine, as RFC 6761 says.

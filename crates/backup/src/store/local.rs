@@ -141,7 +141,9 @@ impl ObjectStore for LocalStore {
     }
 
     async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
-        let folder = self.path(prefix.trim_end_matches('/'))?;
+        // A temporary file does not carry the name of its object.
+        let Some(folder) = prefix.strip_suffix('/') else { return Ok(0) };
+        let folder = self.path(folder)?;
         blocking(format!("clean {}", folder.display()), move || {
             let mut removed = 0;
             walk(&folder, &mut |path, metadata| {

@@ -1,9 +1,13 @@
 //! Object storage, as little of it as backups need.
 
+mod classify;
 mod http;
 mod local;
+mod probe;
 mod proxy;
 mod remote;
+mod trust;
+mod uploads;
 
 use std::{fmt, sync::Arc};
 
@@ -13,7 +17,9 @@ use futures::stream::BoxStream;
 use jiff::Timestamp;
 
 pub use local::LocalStore;
+pub use probe::{ProbeFailure, probe};
 pub use remote::RemoteStore;
+pub use uploads::wait_for_aborts;
 use zeroize::Zeroizing;
 
 use crate::{Error, Location, Result};
@@ -41,9 +47,8 @@ pub trait ObjectStore: Send + Sync + 'static {
     /// Removes an object. One that is not there is removed already.
     async fn delete(&self, name: &str) -> Result<()>;
 
-    /// Removes what unfinished writes of others left under `prefix`, if they began before `before`; answers how
-    /// many there were. Where the storage does not show them this does nothing: give the bucket a rule that
-    /// drops incomplete uploads after some days.
+    /// Removes the unfinished writes that started before `before`, and returns their number. `prefix` ends in a slash or is
+    /// the full name of one object. Some servers, MinIO among them, list uploads reliably only by full name.
     async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize>;
 }
 

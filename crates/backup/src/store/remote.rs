@@ -7,12 +7,17 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use jiff::Timestamp;
 use opendal::{
-    ErrorKind, HttpTransporter, Operator,
+    HttpTransporter, Operator,
     layers::{RetryLayer, TimeoutLayer},
     services::{Cos, S3},
 };
 
-use super::{Credentials, MOST_LISTED, ObjectInfo, ObjectStore, ObjectWriter, checked, http::Transport};
+use super::{
+    Credentials, MOST_LISTED, ObjectInfo, ObjectStore, ObjectWriter, checked,
+    classify::{classify, is_not_found},
+    http::Transport,
+    uploads::{Signing, Uploads, spawn_abort},
+};
 use crate::{Error, Result, location::Bucket};
 
 /// How long one request may take that moves no data, and how long one piece of data may.
@@ -23,13 +28,12 @@ const FIRST_WAIT: Duration = Duration::from_millis(300);
 const LONGEST_WAIT: Duration = Duration::from_secs(10);
 /// What is uploaded at once. S3 takes ten thousand of them: 80 GB.
 const PIECE: usize = 8 << 20;
-/// How much of what a service says is shown.
-const SHOWN: usize = 300;
 
 /// A bucket.
 #[derive(Debug, Clone)]
 pub struct RemoteStore {
     operator: Operator,
+    uploads: Uploads,
 }
 
 impl RemoteStore {
@@ -55,7 +59,7 @@ impl RemoteStore {
                 builder = builder.session_token(token);
             }
         }
-        Self::over(bucket, Operator::new(builder))
+        Self::over(bucket, Operator::new(builder), |http| Signing::s3(bucket, region, credentials, http))
     }
 
     /// A bucket of Tencent COS. Its credentials have to be given: the usual environment variables are those of
@@ -78,14 +82,19 @@ impl RemoteStore {
         if let Some(token) = &credentials.session_token {
             builder = builder.security_token(token);
         }
-        Self::over(bucket, Operator::new(builder))
+        Self::over(bucket, Operator::new(builder), |_| Signing::cos(credentials))
     }
 
-    fn over(bucket: &Bucket, operator: opendal::Result<Operator>) -> Result<Self> {
+    fn over(
+        bucket: &Bucket,
+        operator: opendal::Result<Operator>,
+        signing: impl FnOnce(&HttpTransporter) -> Signing,
+    ) -> Result<Self> {
         let bad = |reason: String| Error::Url { url: bucket.name.clone(), reason };
         let operator = operator.map_err(|error| bad(error.message().to_owned()))?;
         let transport = Transport::new(bucket).map_err(|error| bad(error.to_string()))?;
-        let context = operator.base_context().with_http_transport(HttpTransporter::new(transport));
+        let http = HttpTransporter::new(transport);
+        let context = operator.base_context().with_http_transport(http.clone());
         let retry = RetryLayer::new()
             .with_max_times(TRIES)
             .with_min_delay(FIRST_WAIT)
@@ -94,7 +103,10 @@ impl RemoteStore {
             .with_jitter();
         // The limit is for each try.
         let limit = TimeoutLayer::new().with_timeout(LIMIT).with_io_timeout(LIMIT);
-        Ok(Self { operator: operator.with_context(context).layer(limit).layer(retry) })
+        let operator = operator.with_context(context).layer(limit).layer(retry);
+        let uploads =
+            Uploads { operator: operator.clone(), signing: signing(&http), http, root: bucket.prefix.clone() };
+        Ok(Self { operator, uploads })
     }
 }
 
@@ -103,18 +115,16 @@ impl ObjectStore for RemoteStore {
     async fn create(&self, name: &str) -> Result<Box<dyn ObjectWriter>> {
         let doing = format!("write {}", checked(name)?);
         let writer = self.operator.writer_with(name).chunk(PIECE).await;
-        let writer = writer.map_err(|error| refused(&doing, &error))?;
-        Ok(Box::new(Writer { writer: Some(writer), doing }))
+        let writer = writer.map_err(|error| classify(&doing, &error))?;
+        let upload = Upload { writer, name: name.to_owned(), bytes: 0, uploads: self.uploads.clone() };
+        Ok(Box::new(Writer { upload: Some(upload), doing }))
     }
 
     async fn read(&self, name: &str, offset: u64) -> Result<BoxStream<'static, Result<Bytes>>> {
         let doing = format!("read {}", checked(name)?);
         let missing = name.to_owned();
-        let explain = move |error: opendal::Error| match error.kind() {
-            ErrorKind::NotFound if !error.message().contains("NoSuchBucket") => {
-                Error::NotFound { path: missing.clone() }
-            }
-            _ => refused(&doing, &error),
+        let explain = move |error: opendal::Error| {
+            if is_not_found(&error) { Error::NotFound { path: missing.clone() } } else { classify(&doing, &error) }
         };
         let reader = self.operator.reader(name).await.map_err(&explain)?;
         let stream = reader.into_bytes_stream(offset..).await.map_err(&explain)?;
@@ -137,15 +147,15 @@ impl ObjectStore for RemoteStore {
         let doing = format!("look at {}", checked(name)?);
         match self.operator.stat(name).await {
             Ok(metadata) => info(name.to_owned(), &metadata, &doing),
-            Err(error) if error.kind() == ErrorKind::NotFound => Err(Error::NotFound { path: name.to_owned() }),
-            Err(error) => Err(refused(&doing, &error)),
+            Err(error) if is_not_found(&error) => Err(Error::NotFound { path: name.to_owned() }),
+            Err(error) => Err(classify(&doing, &error)),
         }
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<ObjectInfo>> {
         let folder = format!("{}/", if prefix.is_empty() { prefix } else { checked(prefix.trim_end_matches('/'))? });
         let doing = format!("list {folder}");
-        let explain = |error: opendal::Error| refused(&doing, &error);
+        let explain = |error: opendal::Error| classify(&doing, &error);
         let mut entries = self.operator.lister_with(&folder).recursive(true).await.map_err(explain)?;
         let mut found = Vec::new();
         while let Some(entry) = entries.try_next().await.map_err(explain)? {
@@ -163,57 +173,71 @@ impl ObjectStore for RemoteStore {
 
     async fn delete(&self, name: &str) -> Result<()> {
         let doing = format!("remove {}", checked(name)?);
-        self.operator.delete(name).await.map_err(|error| refused(&doing, &error))
+        self.operator.delete(name).await.map_err(|error| classify(&doing, &error))
     }
 
-    async fn sweep(&self, _prefix: &str, _before: Timestamp) -> Result<usize> {
-        // Unfinished uploads are not objects, and opendal does not show them.
-        Ok(0)
+    async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
+        checked(prefix.trim_end_matches('/'))?;
+        self.uploads.sweep(prefix, before).await
     }
 }
 
 struct Writer {
     /// `None` once it is finished or abandoned.
-    writer: Option<opendal::Writer>,
+    upload: Option<Upload>,
     doing: String,
+}
+
+struct Upload {
+    writer: opendal::Writer,
+    name: String,
+    bytes: usize,
+    uploads: Uploads,
 }
 
 #[async_trait]
 impl ObjectWriter for Writer {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
-        match &mut self.writer {
-            Some(writer) => writer.write(bytes).await.map_err(|error| refused(&self.doing, &error)),
-            None => Ok(()),
-        }
+        let Some(upload) = &mut self.upload else { return Ok(()) };
+        upload.bytes += bytes.len();
+        upload.writer.write(bytes).await.map_err(|error| classify(&self.doing, &error))
     }
 
     async fn finish(mut self: Box<Self>) -> Result<()> {
-        let Some(mut writer) = self.writer.take() else { return Ok(()) };
-        let closed = writer.close().await.map_err(|error| refused(&self.doing, &error));
-        if closed.is_err() {
-            self.writer = Some(writer);
-        }
-        closed.map(|_| ())
+        let Some(upload) = &mut self.upload else { return Ok(()) };
+        upload.writer.close().await.map_err(|error| classify(&self.doing, &error))?;
+        self.upload = None;
+        Ok(())
     }
 
     async fn abort(mut self: Box<Self>) {
-        if let Some(writer) = self.writer.take() {
-            give_up(writer, self.doing.clone()).await;
+        if let Some(upload) = &mut self.upload {
+            upload.abort().await;
         }
+        self.upload = None;
     }
 }
 
 impl Drop for Writer {
     fn drop(&mut self) {
-        if let (Some(writer), Ok(runtime)) = (self.writer.take(), tokio::runtime::Handle::try_current()) {
-            runtime.spawn(give_up(writer, self.doing.clone()));
+        if let Some(mut upload) = self.upload.take() {
+            spawn_abort(async move { upload.abort().await });
         }
     }
 }
 
-async fn give_up(mut writer: opendal::Writer, doing: String) {
-    if let Err(error) = writer.abort().await {
-        tracing::warn!(%doing, error = error.message(), "an upload was abandoned, and may take space in the bucket");
+impl Upload {
+    async fn abort(&mut self) {
+        // A smaller object is sent in one request, so the storage has nothing of it.
+        if self.bytes < PIECE {
+            return;
+        }
+        // opendal's writer cannot abort once one of its calls was cancelled. The upload is then found by its name.
+        if self.writer.abort().await.is_err()
+            && let Err(error) = self.uploads.sweep(&self.name, Timestamp::MAX).await
+        {
+            tracing::warn!(object = self.name, %error, "cannot abort an upload; it takes space until it is swept");
+        }
     }
 }
 
@@ -222,52 +246,4 @@ fn info(name: String, metadata: &opendal::Metadata, doing: &str) -> Result<Objec
         || Error::Refused { doing: doing.to_owned(), reason: "it does not tell when it was written".to_owned() };
     let modified_at = metadata.last_modified().ok_or_else(untold)?.into();
     Ok(ObjectInfo { name, bytes: metadata.content_length(), modified_at })
-}
-
-/// What a service said, without the structure that the library shows it in: `S3Error { code: "…", message: "…", … }`.
-fn plain(message: &str) -> String {
-    let field = |name: &str| {
-        let (_, rest) = message.split_once(&format!("{name}: \""))?;
-        rest.split('"').next().filter(|text| !text.is_empty())
-    };
-    let said = match (field("code"), field("message")) {
-        (Some(code), Some(text)) => format!("{code}: {text}"),
-        (Some(code), None) => code.to_owned(),
-        _ => message.to_owned(),
-    };
-    said.chars().take(SHOWN).collect()
-}
-
-/// What the service refused, told apart by what can be done about it.
-fn refused(doing: &str, error: &opendal::Error) -> Error {
-    let message = error.message();
-    let reason = if message.is_empty() { error.kind().to_string() } else { plain(message) };
-    let doing = doing.to_owned();
-    let full = ["InsufficientStorage", "StorageFull", "QuotaExceeded", "507", "No space left"];
-    if full.iter().any(|word| message.contains(word)) {
-        return Error::Full { doing, reason };
-    }
-    if message.contains("RequestTimeTooSkew") {
-        let reason = format!("{reason}; the clock of this machine and that of the storage differ: set it right");
-        return Error::Unavailable { doing, reason };
-    }
-    match error.kind() {
-        // Persistent is what failed at each of several tries.
-        ErrorKind::Unexpected if error.is_temporary() || error.is_persistent() => Error::Unavailable { doing, reason },
-        ErrorKind::RateLimited => Error::Unavailable { doing, reason },
-        _ => Error::Refused { doing, reason },
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn what_a_service_said_is_shown_without_the_library_s_structure() {
-        let shown =
-            r#"S3Error { code: "AccessDenied", message: "Access Denied.", resource: "/b/a", request_id: "17" }"#;
-        assert_eq!(plain(shown), "AccessDenied: Access Denied.");
-        assert_eq!(plain("cannot send a request: connection refused"), "cannot send a request: connection refused");
-    }
 }

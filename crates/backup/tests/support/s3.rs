@@ -2,7 +2,7 @@
 
 use std::{
     collections::VecDeque,
-    io::{BufRead, BufReader},
+    io::{Read, Write},
     net::SocketAddr,
     path::PathBuf,
     process::{Child, Command, Stdio},
@@ -17,36 +17,66 @@ use hyper_util::{
     client::legacy::{Client, connect::HttpConnector},
     rt::{TokioExecutor, TokioIo},
 };
+use reqsign_aws_v4::{RequestSigner, StaticCredentialProvider};
+use reqsign_core::{Context, Signer};
 use tokio::net::TcpListener;
 
-/// moto's server. Ends with this.
+pub const ACCESS_KEY: &str = "AKIDEXAMPLE";
+pub const SECRET_KEY: &str = "a-secret-for-tests";
+
+/// A MinIO server, stopped when this is dropped.
 pub struct Server {
     child: Child,
     address: SocketAddr,
+    _folder: tempfile::TempDir,
 }
 
 impl Server {
-    /// `None`, and a word about it, where there is no Python for it.
+    /// `None`, and a word about it, if MinIO cannot be installed.
     pub fn start() -> Option<Self> {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
-        let prepared = Command::new(root.join("scripts/test-env")).arg("s3").output().unwrap();
+        let prepared = Command::new(root.join("scripts/test-env")).arg("minio").output().unwrap();
         if prepared.status.code() == Some(3) {
             eprintln!("skipped: {}", String::from_utf8_lossy(&prepared.stderr));
             return None;
         }
         assert!(prepared.status.success(), "{}", String::from_utf8_lossy(&prepared.stderr));
-        let python = String::from_utf8(prepared.stdout).unwrap();
-        let mut child = Command::new(python.trim())
-            .arg(root.join("tests/s3/serve.py"))
-            .stdin(Stdio::piped())
-            .stdout(Stdio::piped())
+        let program = String::from_utf8(prepared.stdout).unwrap();
+        // Another test may take the port first.
+        Some((0..5).find_map(|_| Self::run(program.trim())).expect("MinIO does not start"))
+    }
+
+    fn run(program: &str) -> Option<Self> {
+        let folder = tempfile::tempdir().unwrap();
+        let address = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+        let child = Command::new(program)
+            .args(["server", "data", "--certs-dir", "certs", "--address", &address.to_string()])
+            .current_dir(folder.path())
+            .env("HOME", folder.path())
+            .envs([("MINIO_ROOT_USER", ACCESS_KEY), ("MINIO_ROOT_PASSWORD", SECRET_KEY)])
+            .envs([("MINIO_UPDATE", "off"), ("MINIO_BROWSER", "off"), ("MINIO_CALLHOME_ENABLE", "off")])
+            .stdin(Stdio::null())
+            .stdout(Stdio::null())
             .stderr(Stdio::null())
             .spawn()
             .unwrap();
-        let mut line = String::new();
-        BufReader::new(child.stdout.take().unwrap()).read_line(&mut line).unwrap();
-        let port: u16 = line.trim().parse().unwrap();
-        Some(Self { child, address: SocketAddr::from(([127, 0, 0, 1], port)) })
+        let mut server = Self { child, address, _folder: folder };
+        while !server.is_ready().unwrap_or(false) {
+            if server.child.try_wait().unwrap().is_some() {
+                return None;
+            }
+            std::thread::park_timeout(std::time::Duration::from_millis(50));
+        }
+        Some(server)
+    }
+
+    fn is_ready(&self) -> std::io::Result<bool> {
+        let mut connection = std::net::TcpStream::connect(self.address)?;
+        connection.set_read_timeout(Some(std::time::Duration::from_secs(5)))?;
+        connection.write_all(b"GET /minio/health/cluster HTTP/1.0\r\n\r\n")?;
+        let mut status = [0; 12];
+        connection.read_exact(&mut status)?;
+        Ok(status.ends_with(b"200"))
     }
 }
 
@@ -63,6 +93,8 @@ impl Drop for Server {
 pub enum Fault {
     /// It is answered with this, and not passed on.
     Answer(u16),
+    /// The same with this error code, and a request ID that contains "507".
+    Coded(u16, &'static str),
     /// Its answer breaks off in the middle.
     Cut,
     /// It is answered after so many milliseconds.
@@ -102,6 +134,13 @@ impl Way {
         way
     }
 
+    pub async fn make_bucket(&self, name: &str) {
+        let (mut parts, ()) = Request::put(format!("http://{}/{name}", self.server)).body(()).unwrap().into_parts();
+        sign(&mut parts).await;
+        let client: Client<HttpConnector, Full<Bytes>> = Client::builder(TokioExecutor::new()).build_http();
+        assert_eq!(client.request(Request::from_parts(parts, Full::default())).await.unwrap().status(), 200);
+    }
+
     /// The next requests for which `wanted` holds meet these, one each.
     pub fn meet(&self, wanted: Wanted, faults: impl IntoIterator<Item = Fault>) {
         self.faults.lock().unwrap().extend(faults.into_iter().map(|fault| (wanted, fault)));
@@ -129,6 +168,12 @@ impl Way {
                 let text = format!("<Error><Code>{}</Code><Message>so it is</Message></Error>", code(status));
                 return answer(StatusCode::from_u16(status).unwrap(), whole(text.into()));
             }
+            Some(Fault::Coded(status, code)) => {
+                let _ = request.into_body().collect().await;
+                let text =
+                    format!("<Error><Code>{code}</Code><Message>no</Message><RequestId>18507F</RequestId></Error>");
+                return answer(StatusCode::from_u16(status).unwrap(), whole(text.into()));
+            }
             Some(Fault::Late(milliseconds)) => {
                 tokio::time::sleep(std::time::Duration::from_millis(milliseconds)).await;
             }
@@ -141,13 +186,12 @@ impl Way {
         let path = parts.uri.path_and_query().unwrap().as_str();
         parts.uri = format!("http://{}{bucket}{path}", self.server).parse().unwrap();
         if !bucket.is_empty() {
-            // Nor does the server know COS's signature. It checks none, and wants to see one.
-            let signed = "AWS4-HMAC-SHA256 Credential=AKIDEXAMPLE/20261123/us-east-1/s3/aws4_request, \
-                          SignedHeaders=host, Signature=0";
+            // MinIO does not know COS's signature.
             assert!(parts.headers["authorization"].to_str().unwrap().starts_with("q-sign-algorithm="));
-            parts.headers.insert("authorization", signed.parse().unwrap());
+            parts.headers.remove("authorization");
+            parts.headers.remove("host");
+            sign(&mut parts).await;
         }
-        parts.headers.insert("host", self.server.to_string().parse().unwrap());
         let body = body.collect().await.unwrap().to_bytes();
         let client: Client<HttpConnector, Full<Bytes>> = Client::builder(TokioExecutor::new()).build_http();
         let (parts, body) = client.request(Request::from_parts(parts, Full::new(body))).await.unwrap().into_parts();
@@ -160,6 +204,11 @@ impl Way {
         }
         Response::from_parts(parts, whole(body))
     }
+}
+
+async fn sign(request: &mut http::request::Parts) {
+    let credentials = StaticCredentialProvider::new(ACCESS_KEY, SECRET_KEY);
+    Signer::new(Context::new(), credentials, RequestSigner::new("s3", "us-east-1")).sign(request, None).await.unwrap();
 }
 
 fn code(status: u16) -> &'static str {

@@ -8,7 +8,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_controller::backups::{BackupError, Backups, Cause, Source};
+use cetcd_controller::backups::{BackupError, Backups, Cause, Source, Taken};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
     backup::{Contents, RestoreTestReport, Snapshot},
@@ -264,8 +264,8 @@ pub struct Storage;
 
 #[async_trait]
 impl Backups for Storage {
-    async fn take(&self, _: &Snapshot, from: &Source) -> Result<Contents, BackupError> {
-        Ok(Contents {
+    async fn take(&self, _: &Snapshot, from: &Source) -> Result<Taken, BackupError> {
+        let contents = Contents {
             version: VERSION,
             cluster_id: from.cluster_id,
             revision: 1,
@@ -273,7 +273,12 @@ impl Backups for Storage {
             bytes: DATABASE,
             stored_bytes: 4000,
             sha256: String::new(),
-        })
+        };
+        Ok(Taken { contents, location: String::new() })
+    }
+
+    async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<cetcd_core::backup::Finding>, BackupError> {
+        Ok(vec![cetcd_core::backup::Finding::At(String::new()); snapshots.len()])
     }
 
     async fn stored(&self, _: &InstanceId, _: Option<&str>) -> Result<Vec<Snapshot>, BackupError> {
@@ -284,7 +289,12 @@ impl Backups for Storage {
         Ok(())
     }
 
-    async fn collect_orphans(&self, _: &InstanceId, _: Option<&str>) -> Result<(), BackupError> {
+    async fn collect_orphans(
+        &self,
+        _: &InstanceId,
+        _: Option<&str>,
+        _: &std::collections::BTreeSet<String>,
+    ) -> Result<(), BackupError> {
         Ok(())
     }
 

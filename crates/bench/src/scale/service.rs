@@ -123,6 +123,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         clusters: Arc::clone(&etcd) as _,
         storage: Arc::new(Vec::new()),
         transfers: Arc::new(|_| None),
+        locate: Arc::new(|_| Box::pin(async { cetcd_core::backup::Finding::At(String::new()) })),
         key_access: cetcd_gateway::service::KeyAccess::Off,
         audit: None,
         alertmanager: None,

@@ -6,13 +6,20 @@ use std::{
     net::TcpListener,
     path::{Path, PathBuf},
     process::ExitCode,
+    sync::Arc,
     time::{Duration, Instant},
 };
 
 use anyhow::{Context, Result, bail, ensure};
-use cetcd_core::{advisory, condition::Severity};
-use cetcd_etcd::Installer;
-use cetcd_store::state::STORE_FILE;
+use cetcd_backup::{Location, store::probe};
+use cetcd_controller::backups::StoredBackups;
+use cetcd_core::{
+    advisory,
+    backup::{Snapshot, StorageHealth},
+    condition::Severity,
+};
+use cetcd_etcd::{Installer, client::LiveAdmin};
+use cetcd_store::{Store, records, state::STORE_FILE};
 use serde_json::{Value, json};
 
 use super::{
@@ -20,14 +27,12 @@ use super::{
     client::Client,
     output::{items, print, text},
 };
-use crate::{advisories, disks, serve, settings::Settings, state, storage::storage};
+use crate::{advisories, disks, serve, settings::Settings, state, storage};
 
 /// What etcd asks of a disk: 99 of 100 writes to its log are durable within this.
 const SYNC: Duration = Duration::from_millis(10);
 /// How long the disk is measured at most.
 const MEASURING: Duration = Duration::from_secs(3);
-/// How long the storage of backups may take to answer.
-const STORAGE: Duration = Duration::from_secs(15);
 
 /// Names the settings.
 #[derive(Debug, clap::Args)]
@@ -170,12 +175,65 @@ async fn store(dir: &Path) -> Result<Found> {
 }
 
 async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
-    if settings.backup.url.is_none() {
-        return Ok(Found::Warning("they are in the data directory, and are lost with it; set `backup.url`".to_owned()));
+    let location = settings.backup.url.as_deref().map(Location::parse).transpose().context("`backup.url`")?;
+    let is_default = location.is_none();
+    // A folder that this user created might not be writable for the service.
+    let may_probe = match location.unwrap_or_else(|| Location::in_data_dir(dir)) {
+        Location::Folder(folder) => folder.exists(),
+        _ => true,
+    };
+    let mut warnings = Vec::new();
+    // The `store` check reports a store that does not open.
+    if let Ok(state) = state::open_present(dir).await {
+        let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
+        let backups = storage::backups(settings, dir, &state.store, &state.sealer, admin)?;
+        if may_probe && let Err(failure) = backups.check_storage(None).await {
+            bail!("{}", failure.reason);
+        }
+        warnings = snapshot_warnings(&backups, state.store.as_ref()).await?;
+    } else if may_probe {
+        let token = format!("doctor-{}", rand::random::<u64>());
+        let probed = probe(storage::storage(settings, dir)?.as_ref(), &token, jiff::Timestamp::now()).await;
+        probed.map_err(|failure| failure.error)?;
     }
-    let listed = tokio::time::timeout(STORAGE, storage(settings, dir)?.list("doctor/")).await;
-    listed.context("the storage of `backup.url` does not answer")??;
-    Ok(Found::Well("the storage of `backup.url` can be listed".to_owned()))
+    if is_default {
+        let advice =
+            "they are in the data directory, and are lost with it; set `backup.url`, then run `cetcd snapshot move`";
+        warnings.push(advice.to_owned());
+    } else if !may_probe {
+        warnings.push("the folder of `backup.url` does not exist; the service creates it when it starts".to_owned());
+    }
+    Ok(if warnings.is_empty() {
+        Found::Well("a test object was written to `backup.url`, read back and deleted".to_owned())
+    } else {
+        Found::Warning(warnings.join(". "))
+    })
+}
+
+/// Reports the buckets that fail the service's own probe, and the snapshots that are missing, unreadable or elsewhere.
+async fn snapshot_warnings(backups: &StoredBackups, store: &dyn Store) -> Result<Vec<String>> {
+    let health = records::get::<StorageHealth>(store, records::BACKUP_STORAGE).await?;
+    if let Some(failure) = health.as_ref().and_then(|health| health.value.failures.first()) {
+        bail!("the service's last storage probe failed: {}", failure.reason);
+    }
+    let (mut troubled, mut elsewhere) = (Vec::new(), Vec::new());
+    for entry in &store.range(records::SNAPSHOTS).await?.entries {
+        let snapshot = records::decode::<Snapshot>(entry)?.value;
+        let configured = backups.configured(snapshot.bucket.as_deref()).ok();
+        match (snapshot.is_stored(), snapshot.trouble, snapshot.location) {
+            (true, Some(trouble), _) => {
+                troubled.push(format!("{} of {}: {}", snapshot.name, snapshot.instance, trouble.reason))
+            }
+            (true, None, Some(location)) if Some(&location) != configured.as_ref() => elsewhere.push(location),
+            _ => {}
+        }
+    }
+    let troubled =
+        troubled.first().map(|first| format!("missing or unreadable snapshots: {}, such as {first}", troubled.len()));
+    let elsewhere = elsewhere.first().map(|first| {
+        format!("snapshots in earlier locations such as {first}: {}; run `cetcd snapshot move`", elsewhere.len())
+    });
+    Ok(troubled.into_iter().chain(elsewhere).collect())
 }
 
 fn versions(settings: &Settings) -> Result<Found> {

@@ -165,5 +165,17 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
         std::thread::park_timeout(POLL_EVERY);
     }
     inform!("{} is gone after {:.1} s", delete.id, began.elapsed().as_secs_f64());
+    report_backups_left(client, &delete.id);
     Ok(())
+}
+
+/// Lists the snapshots that should have been deleted with the instance and were not.
+fn report_backups_left(client: &Client, id: &str) {
+    let wanted = json!({ "InstanceId": id, "Filters": [{ "Name": "state", "Values": ["deleting"] }] });
+    // The request is refused if no snapshot is left, or if the caller may not list them.
+    let left = client.list("DescribeEtcdBackups", &wanted, "Backups", 100).unwrap_or_default();
+    for backup in &left {
+        let [id, name, cause] = [&json!(id), &backup["Name"], &backup["StorageMsg"]].map(text);
+        inform!("warning: snapshot {name} of {id} is still in the storage, and its deletion will be retried: {cause}");
+    }
 }

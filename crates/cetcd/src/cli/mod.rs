@@ -32,6 +32,7 @@ mod policy;
 mod prometheus;
 mod recover;
 mod reference;
+mod relocate;
 mod report;
 mod restore;
 mod settings;

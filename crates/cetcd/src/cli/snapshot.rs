@@ -12,7 +12,7 @@ use super::{
     client::Client,
     names,
     output::{Format, inform, print, text},
-    restore, stored,
+    relocate, restore, stored,
 };
 
 /// Backups.
@@ -31,6 +31,9 @@ pub enum Snapshots {
         id: String,
         /// Name of the snapshot
         name: String,
+        /// Delete only the record and leave the storage alone (use it if the storage is gone for good)
+        #[arg(long)]
+        record_only: bool,
     },
     /// Let other accounts make new instances of a snapshot; without any, no other account may any more
     Share {
@@ -60,6 +63,8 @@ pub enum Snapshots {
     Verify(stored::Verify),
     /// Make stored snapshots known of which the service has no record, after its database was lost; on its host
     Adopt(stored::Adopt),
+    /// Move snapshots from earlier locations to backup.url: copy, verify, then switch (run on the server)
+    Move(relocate::Move),
 }
 
 /// Takes a snapshot.
@@ -94,8 +99,12 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
     match command {
         Snapshots::Create(create) => take(&Client::open(global)?, create, format),
         Snapshots::List { id } => list(&open(id)?, id, format),
-        Snapshots::Delete { id, name } => {
-            open(id)?.call("DeleteEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": name }))?;
+        Snapshots::Delete { id, name, record_only } => {
+            let mut wanted = json!({ "InstanceId": id, "SnapshotName": name });
+            if *record_only {
+                wanted["RecordOnly"] = json!(true);
+            }
+            open(id)?.call("DeleteEtcdSnapshot", &wanted)?;
             inform!("{id}: snapshot {name} is deleted");
             Ok(())
         }
@@ -113,6 +122,7 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
         Snapshots::Download(download) => stored::download(global, download),
         Snapshots::Verify(verify) => stored::verify(global, verify),
         Snapshots::Adopt(adopt) => stored::adopt(global, adopt),
+        Snapshots::Move(wanted) => relocate::run(global, wanted),
     }
 }
 
@@ -162,6 +172,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
                 return print(format, &backup, &[], vec![vec![name.clone()]]);
             }
             "failed" => bail!("the snapshot failed: {message}"),
+            "missing" => bail!("{name} was taken and is already missing: {}", text(&backup["StorageMsg"])),
             _ => {}
         }
         if began.elapsed() > Duration::from_secs(create.timeout) {
@@ -188,19 +199,32 @@ fn list(client: &Client, id: &str, format: Format) -> Result<()> {
     let fields = ["Name", "State", "Origin", "StartedAt", "Revision", "Size", "StoredSize", "ProofState"];
     let row = |backup: &Value| {
         let mut row = fields.map(|field| text(&backup[field])).to_vec();
-        row.push([text(&backup["FailedMsg"]), text(&backup["ProofMsg"])].join(""));
+        row.push(text(&backup["Location"]));
+        let notes = ["StorageMsg", "FailedMsg", "ProofMsg", "ProofBlockedMsg"].map(|field| text(&backup[field]));
+        row.push(notes.into_iter().find(|note| !note.is_empty()).unwrap_or_default());
         row
     };
     let rows = all.iter().map(row).collect();
-    let headings = ["name", "state", "origin", "taken", "revision", "bytes", "stored", "restore test", ""];
+    let headings = ["name", "state", "origin", "taken", "revision", "bytes", "stored", "restore test", "location", ""];
     print(format, &Value::Array(all), &headings, rows)
 }
 
 fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) -> Result<()> {
     client.call("VerifyEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": name }))?;
+    let storage = text(&client.call("DescribeEtcdBackups", &json!({ "InstanceId": id, "Limit": 1 }))?["StorageMsg"]);
+    if !storage.is_empty() {
+        inform!("warning: the backup storage probe failed: {storage}");
+    }
     let began = Instant::now();
     loop {
         let backup = one(client, id, name)?;
+        let [trouble, blocked] = ["StorageMsg", "ProofBlockedMsg"].map(|field| text(&backup[field]));
+        if backup["State"] == "missing" {
+            bail!("{name} is missing: {trouble}. The restore test will run when its objects are found again");
+        }
+        if let Some(cause) = [trouble, blocked].iter().find(|cause| !cause.is_empty()) {
+            bail!("the restore test of {name} cannot run: {cause}. The service will retry it");
+        }
         match text(&backup["ProofState"]).as_str() {
             "passed" => {
                 inform!("{id}: {name} was restored and compared in {} ms", text(&backup["ProofMillis"]));

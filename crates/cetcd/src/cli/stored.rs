@@ -86,10 +86,17 @@ pub fn verify(global: &Global, verify: &Verify) -> Result<()> {
 /// under the service's master key.
 pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
     on_the_host(global, adopt.config.as_deref(), async |backups, store| {
+        let mut incomplete = 0;
         for text in &adopt.ids {
             let id = names::in_store(store.as_ref(), text).await?;
             let (mut new, mut known) = (0, 0);
             for snapshot in backups.stored(&id, adopt.bucket.as_deref()).await? {
+                if let Some(trouble) = &snapshot.trouble {
+                    inform!("{id}: skipped {}: {}", snapshot.name, trouble.reason);
+                    incomplete += 1;
+                    continue;
+                }
+                backups.remember_configured().await?;
                 let key = records::snapshot_key(&id, &snapshot.name);
                 let txn = Txn::new().when(Compare::absent(key)).then(records::put_snapshot(&snapshot));
                 if store.txn(txn).await?.succeeded {
@@ -99,19 +106,24 @@ pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
                     known += 1;
                 }
             }
-            if new + known == 0 {
+            if new + known + incomplete == 0 {
                 bail!(
                     "nothing is stored of {id} that could be read; the log above says what was found, if anything was"
                 );
             }
             inform!("{id}: {new} snapshots are known now, {known} were before");
         }
+        if incomplete > 0 {
+            bail!(
+                "snapshots with missing data were not registered: {incomplete}. Finish copying the storage, then run the command again"
+            );
+        }
         Ok(())
     })
 }
 
 /// Opens what the service opens, whether it runs or not.
-fn on_the_host(
+pub(super) fn on_the_host(
     global: &Global,
     config: Option<&Path>,
     work: impl AsyncFnOnce(Arc<StoredBackups>, Arc<dyn Store>) -> Result<()>,

@@ -3,10 +3,10 @@
 use std::{sync::Arc, time::Duration};
 
 use cetcd_alert::Deliveries;
-use cetcd_controller::{Controller, Metrics, World, prometheus::PrometheusWorld};
+use cetcd_controller::{Controller, Metrics, World, backups::StorageProbe, prometheus::PrometheusWorld};
 use cetcd_gateway::{Gateway, service::Service};
 use cetcd_store::{Store, view::View};
-use tokio::sync::oneshot;
+use tokio::{sync::oneshot, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use crate::{metering::Meter, settings::Settings};
@@ -15,6 +15,8 @@ use crate::{metering::Meter, settings::Settings};
 /// being served.
 const FIRST_OBSERVATION: Duration = Duration::from_secs(10);
 const BACKLOG_EVERY: Duration = Duration::from_millis(250);
+/// How long the first storage probe is waited for, so that wrong credentials show in the first status.
+const FIRST_PROBE: Duration = Duration::from_secs(2);
 const UPKEEP_EVERY: Duration = Duration::from_secs(15);
 
 /// What each term begins with.
@@ -24,6 +26,7 @@ pub(super) struct Leader {
     pub world: World,
     pub metrics: Metrics,
     pub meter: Meter,
+    pub probe: StorageProbe,
     pub prometheus: PrometheusWorld,
     pub alerts: cetcd_alert::Dependencies,
     /// Where custom resources are followed.
@@ -45,6 +48,8 @@ impl Leader {
             let (view, store) = (Arc::clone(&self.gateway.service().view), Arc::clone(&self.world.store));
             work.spawn(end.clone().run_until_cancelled_owned(publish_backlog(view, store)));
         }
+        let (probed, first_probe) = oneshot::channel();
+        work.spawn(end.clone().run_until_cancelled_owned(self.probe.clone().run(probed)));
         work.spawn(self.meter.clone().run(end.clone()));
         work.spawn(self.prometheus.clone().run(end.clone()));
         #[cfg(feature = "kubernetes")]
@@ -63,7 +68,7 @@ impl Leader {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
-        let _ = tokio::time::timeout(FIRST_OBSERVATION, all_current).await;
+        let _ = tokio::join!(timeout(FIRST_OBSERVATION, all_current), timeout(FIRST_PROBE, first_probe));
         self.observed.cancel();
         // Only now: what was recorded before may be long over.
         let webhooks = self.settings.alerts.receivers();

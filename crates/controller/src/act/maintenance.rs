@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cetcd_core::{
-    backup::{Origin, Snapshot},
+    backup::{Origin, Snapshot, bucket_for_requests},
     status::{Relief, UpgradeSnapshot, UpgradeState},
 };
 use cetcd_etcd::{must_age, operator::AlarmKind};
@@ -43,17 +43,28 @@ pub(super) async fn snapshot_for_change(world: &World, subject: &Subject<'_>, or
     let name = Snapshot::name_before_change(instance, &subject.status.value);
     let key = records::snapshot_key(&instance.id, &name);
     let present: Option<Record<Snapshot>> = records::get(world.store.as_ref(), &key).await?;
+    let bucket = || async {
+        if instance.spec.backup.cos_bucket_name.is_none() {
+            return Ok::<_, Error>(None);
+        }
+        let policies = records::policies(world.store.as_ref(), &instance.id).await?;
+        Ok(bucket_for_requests(instance, &policies.into_iter().map(|record| record.value).collect::<Vec<_>>()))
+    };
     let record = match present {
         Some(record) if record.value.origin == origin && record.value.is_good() => return Ok(record.value),
         // Its name is free once it is gone.
         Some(record) if record.value.deleting => return Err(being_removed(&name)),
         // Abandoned by an earlier try of the same change: tried again, since the change waits for it.
-        Some(record) => record,
-        None => {
+        Some(record) if record.value.contents.is_none() => {
+            Record { value: Snapshot { bucket: bucket().await?, ..record.value }, ..record }
+        }
+        Some(record) if !record.value.is_missing() => record,
+        // A missing one is replaced under a new object name, so that its objects are never overwritten.
+        replaced => {
             let object = Snapshot::draw_object(world.entropy.as_ref());
             let wanted = Snapshot::wanted(instance, name, origin, world.clock.now(), object);
-            let wanted = Snapshot { bucket: instance.spec.backup.cos_bucket_name.clone(), ..wanted };
-            Record { value: wanted, revision: 0 }
+            let revision = replaced.map_or(0, |record| record.revision);
+            Record { value: Snapshot { bucket: bucket().await?, ..wanted }, revision }
         }
     };
     let cluster = Cluster {

@@ -212,6 +212,9 @@ async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: 
         if error.cause == Cause::Damaged {
             snapshot.restore_test =
                 Some(RestoreTestReport { at: now, passed: false, message: error.to_string(), millis: 0 });
+        } else if snapshot.is_stored() && snapshot.trouble.is_none() {
+            // Wakes the backup controller, whose test finds out whether the snapshot is missing or unreadable.
+            snapshot.test_wanted = true;
         }
     });
     let txn = txn.await?;

@@ -1,11 +1,14 @@
 //! The controller of one instance's backups: it observes, asks the planner, does the one thing.
 
-use std::{collections::BTreeSet, sync::Arc};
+mod storage;
+
+use std::sync::Arc;
 
 use cetcd_core::{
     Instance, InstanceId, Status,
     backup::{
         Policy, Snapshot,
+        location::next_check,
         plan::{self, Next, Observation},
     },
     event::{Event, EventKind, Level},
@@ -17,15 +20,15 @@ use cetcd_store::{
 use jiff::{SignedDuration, Timestamp};
 use tokio::sync::watch;
 
-use super::take::{Cluster, take_now, task_of};
+use super::{
+    BackupError,
+    take::{Cluster, take_now, task_of},
+};
 use crate::{
     Error, Result, World,
     observe::{Memory, observe},
     reading::Reading,
 };
-
-/// The pause before the storage is looked through again where that failed.
-const SEARCH_AGAIN: SignedDuration = SignedDuration::from_mins(1);
 
 /// How long a restore test waits that found no place: others are at it, and meanwhile a snapshot may become due.
 const TEST_AGAIN: SignedDuration = SignedDuration::from_secs(2);
@@ -49,8 +52,10 @@ pub struct BackupController {
     id: InstanceId,
     reading: Reading,
     memory: Memory,
-    /// When the storage is to be looked through; `None` once it was, since this controller began.
-    search_at: Option<Timestamp>,
+    /// When the storage is next searched for unrecorded snapshots and leftovers.
+    search_at: Timestamp,
+    /// When the recorded snapshots were last looked for; `None` if a check is due.
+    checked_at: Option<Timestamp>,
     /// Snapshots that could not be verified for a reason of ours, when that was last tried and how often.
     untried: Option<(Timestamp, u32)>,
     /// Moves when what it goes by does. Without it a restore test goes on to its end.
@@ -81,7 +86,8 @@ impl BackupController {
             id,
             reading,
             memory: Memory::default(),
-            search_at: Some(Timestamp::MIN),
+            search_at: Timestamp::MIN,
+            checked_at: None,
             untried: None,
             woken: None,
         }
@@ -106,45 +112,48 @@ impl BackupController {
     /// Looks, plans, and does the one thing that was planned.
     pub async fn reconcile(&mut self) -> Result<BackupOutcome> {
         let seen = self.read().await?;
-        if seen.instance.is_none() && !seen.snapshots.iter().any(|snapshot| snapshot.value.deleting) {
+        if seen.instance.is_none() && seen.snapshots.is_empty() {
             return Ok(BackupOutcome::Gone);
         }
         let now = self.world.clock.now();
-        if let Some(instance) = seen.instance.as_ref().filter(|instance| !instance.value.spec.deleting)
-            && self.search_at.is_some_and(|at| at <= now)
-        {
-            match self.search(&instance.value, &seen).await {
-                Ok(found) => {
-                    self.search_at = None;
-                    if found {
-                        return Ok(BackupOutcome::Acted);
-                    }
-                }
-                Err(Error::Backup(error)) => {
-                    // One bucket that is away must not keep snapshots from going to another.
-                    tracing::warn!(instance = %self.id, %error, "its stored backups cannot be looked through yet");
-                    self.search_at = now.saturating_add(SEARCH_AGAIN).ok();
-                }
-                Err(error) => return Err(error),
-            }
-        }
-        let (policies, snapshots) = (seen.policies.iter(), seen.snapshots.iter());
-        self.world.backup_metrics.saw(
-            &self.id,
-            seen.born(now),
-            policies.map(|record| &record.value),
-            snapshots.map(|record| &record.value),
-        );
         let next = self.next(&seen, now);
-        tracing::trace!(instance = %self.id, ?next, "backups");
-        match next {
-            Next::Wait { until } => Ok(BackupOutcome::Waiting(until)),
-            Next::Delete { name } => self.remove(&seen, &name).await,
-            Next::Collect { name } => self.give_up(&seen, &name).await,
-            Next::Begin { policy, slot, name } => self.begin(&seen, &policy, slot, name).await,
-            Next::Take { name } => self.take(&seen, &name).await,
-            Next::RestoreTest { name } => self.test_restore(&seen, &name).await,
+        // Retention must not count a snapshot that has vanished since the last check.
+        let is_due = matches!(next, Next::Collect { .. }) || self.next_check(&seen, now) <= now;
+        if (is_due && self.check(&seen).await?) || self.search_if_due(&seen, now).await? {
+            return Ok(BackupOutcome::Acted);
         }
+        if seen.instance.is_some() {
+            let (policies, snapshots) = (seen.policies.iter(), seen.snapshots.iter());
+            self.world.backup_metrics.saw(
+                &self.id,
+                seen.born(now),
+                policies.map(|record| &record.value),
+                snapshots.map(|record| &record.value),
+            );
+        } else {
+            self.world.backup_metrics.forgot(&self.id);
+        }
+        tracing::trace!(instance = %self.id, ?next, "backups");
+        let outcome = match next {
+            Next::Wait { until } => BackupOutcome::Waiting(until),
+            Next::Delete { name } => self.remove(&seen, &name).await?,
+            Next::Collect { name } => self.give_up(&seen, &name).await?,
+            Next::Begin { policy, slot, name } => self.begin(&seen, &policy, slot, name).await?,
+            Next::Take { name } => self.take(&seen, &name).await?,
+            Next::RestoreTest { name } => self.test_restore(&seen, &name).await?,
+        };
+        Ok(match outcome {
+            BackupOutcome::Waiting(until) if seen.snapshots.iter().any(|record| record.value.is_stored()) => {
+                BackupOutcome::Waiting(until.into_iter().chain([self.next_check(&seen, self.now())]).min())
+            }
+            outcome => outcome,
+        })
+    }
+
+    fn next_check(&self, seen: &Records, now: Timestamp) -> Timestamp {
+        // A check in the future was made before the clock was set back.
+        let checked_at = self.checked_at.filter(|at| *at <= now);
+        checked_at.map_or(now, |at| next_check(seen.snapshots.iter().map(|record| &record.value), at))
     }
 
     /// What the planner wants.
@@ -175,59 +184,6 @@ impl BackupController {
         })
     }
 
-    /// Looks through the storage once: what is stored whole and not recorded is recorded, what is recorded and not found is to
-    /// be verified again, and what tries left that were cut off is removed. Answers whether anything was recorded.
-    async fn search(&self, instance: &Instance, seen: &Records) -> Result<bool> {
-        let of_policies = seen.policies.iter().map(|policy| policy.value.settings.cos_bucket_name.clone());
-        let of_snapshots = seen.snapshots.iter().map(|snapshot| snapshot.value.bucket.clone());
-        let buckets: BTreeSet<Option<String>> = [None].into_iter().chain(of_policies).chain(of_snapshots).collect();
-        let _slot = self.world.slots.snapshot(&self.id).await;
-        let mut found = false;
-        let mut objects = BTreeSet::new();
-        for bucket in &buckets {
-            self.world.backups.collect_orphans(&self.id, bucket.as_deref()).await?;
-            for snapshot in self.world.backups.stored(&self.id, bucket.as_deref()).await? {
-                objects.insert(snapshot.object.clone());
-                found |= self.recover(instance, snapshot).await?;
-            }
-        }
-        let passed =
-            |snapshot: &Snapshot| snapshot.restore_test.as_ref().is_some_and(|restore_test| restore_test.passed);
-        let lacking =
-            |snapshot: &Snapshot| snapshot.is_good() && passed(snapshot) && !objects.contains(&snapshot.object);
-        for record in seen.snapshots.iter().filter(|record| lacking(&record.value)) {
-            found |= self.doubt(record).await?;
-        }
-        Ok(found)
-    }
-
-    /// Has a snapshot verified again that the storage did not list: the store may be an older copy, or someone removed the
-    /// files. The proof tells whether it is there.
-    async fn doubt(&self, known: &Record<Snapshot>) -> Result<bool> {
-        let name = &known.value.name;
-        tracing::warn!(instance = %self.id, snapshot = name, "a recorded snapshot is not in the storage's list; its restore test is made again");
-        let doubted = Snapshot { restore_test: None, test_wanted: true, ..known.value.clone() };
-        let txn = Txn::new()
-            .when(Compare::mod_revision(records::snapshot_key(&self.id, name), known.revision))
-            .then(records::put_snapshot(&doubted));
-        Ok(self.world.store.txn(txn).await?.succeeded)
-    }
-
-    /// Records a snapshot that is stored, unless it is.
-    async fn recover(&self, instance: &Instance, mut snapshot: Snapshot) -> Result<bool> {
-        snapshot.account.clone_from(&instance.account);
-        snapshot.region.clone_from(&instance.region);
-        let txn = Txn::new()
-            .when(Compare::present(records::instance_key(&self.id)))
-            .when(Compare::absent(records::snapshot_key(&self.id, &snapshot.name)))
-            .then(records::put_snapshot(&snapshot));
-        let recorded = self.world.store.txn(txn).await?.succeeded;
-        if recorded {
-            tracing::info!(instance = %self.id, snapshot = snapshot.name, "found a stored snapshot without a record");
-        }
-        Ok(recorded)
-    }
-
     /// Records that a snapshot goes, before anything of it does: a restore that begins at the same time finds it whole, or
     /// not at all.
     async fn give_up(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
@@ -242,8 +198,9 @@ impl BackupController {
         let snapshot = named(seen, name)?;
         let _slot = self.world.slots.snapshot(&self.id).await;
         let last = seen.instance.is_none() && seen.snapshots.len() == 1;
-        let mut removed = self.world.backups.remove(&snapshot.value).await;
-        if last && removed.is_ok() {
+        let in_storage = !snapshot.value.record_only;
+        let mut removed = if in_storage { self.world.backups.remove(&snapshot.value).await } else { Ok(()) };
+        if last && in_storage && removed.is_ok() {
             // Nothing is left that could be read with it.
             removed = self.world.backups.forget(&self.id).await;
         }
@@ -337,13 +294,14 @@ impl BackupController {
     /// Restores the newest and records how that went. One that could not be tried waits longer and longer.
     async fn test_restore(&mut self, seen: &Records, name: &str) -> Result<BackupOutcome> {
         let now = self.world.clock.now();
-        if let Some((at, tries)) = self.untried {
+        let snapshot = named(seen, name)?;
+        // A new request for a test clears the error, and does not wait.
+        if let Some((at, tries)) = self.untried.filter(|_| !snapshot.value.test_error.is_empty()) {
             let again = at.saturating_add(cetcd_core::backup::snapshot::back_off(tries + 2)).unwrap_or(now);
             if again > now {
                 return Ok(BackupOutcome::Waiting(Some(again)));
             }
         }
-        let snapshot = named(seen, name)?;
         let Some(mut slot) = self.world.slots.try_restore_test(&self.id) else {
             return Ok(BackupOutcome::Waiting(now.saturating_add(TEST_AGAIN).ok()));
         };
@@ -360,12 +318,7 @@ impl BackupController {
                 return Ok(BackupOutcome::Acted);
             }
             Some(Ok(restore_test)) => restore_test,
-            Some(Err(error)) => {
-                tracing::warn!(instance = %self.id, snapshot = name, %error, "a restore test could not be made; it is tried again");
-                let tries = self.untried.map_or(0, |(_, tries)| tries);
-                self.untried = Some((self.world.clock.now(), tries.saturating_add(1)));
-                return Ok(BackupOutcome::Failed);
-            }
+            Some(Err(error)) => return self.postpone_test(snapshot, error).await,
         };
         self.untried = None;
         self.world.backup_metrics.tested(&restore_test);
@@ -382,10 +335,26 @@ impl BackupController {
         };
         let mut verified = snapshot.value.clone();
         (verified.restore_test, verified.test_wanted) = (Some(restore_test), false);
+        verified.test_error.clear();
         let txn = Txn::new()
             .when(Compare::mod_revision(records::snapshot_key(&self.id, name), snapshot.revision))
             .then(records::put_snapshot(&verified));
         self.written(txn, name, event).await
+    }
+
+    /// Records why a restore test could not run. That is no verdict on the snapshot: the next check finds out whether it
+    /// is missing or unreadable.
+    async fn postpone_test(&mut self, snapshot: &Record<Snapshot>, error: BackupError) -> Result<BackupOutcome> {
+        let name = &snapshot.value.name;
+        tracing::warn!(instance = %self.id, snapshot = name, %error, "a restore test could not run; it will be retried");
+        let tries = self.untried.map_or(0, |(_, tries)| tries);
+        self.untried = Some((self.world.clock.now(), tries.saturating_add(1)));
+        self.checked_at = None;
+        let txn = Txn::new()
+            .when(Compare::mod_revision(records::snapshot_key(&self.id, name), snapshot.revision))
+            .then(records::put_snapshot(&Snapshot { test_error: error.reason, ..snapshot.value.clone() }));
+        self.settled(txn, name).await?;
+        Ok(BackupOutcome::Failed)
     }
 
     /// Ends once a restore test has to give way: to someone who asked for a snapshot or for the end of one, and to changes of

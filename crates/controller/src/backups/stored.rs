@@ -3,33 +3,42 @@
 //! The key is drawn with the first backup and kept twice, sealed under the master key both times: in the store, and
 //! beside the backups, so that neither a deletion of the instance nor the loss of the store makes them noise.
 
+mod places;
+mod search;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     path::{Path, PathBuf},
-    sync::{Arc, Mutex, PoisonError},
+    sync::{Arc, Mutex, PoisonError, atomic::AtomicBool},
 };
 
 use async_trait::async_trait;
 use bytes::Bytes;
-use cetcd_backup::{
-    About, BackupKey, Location, Manifest, ObjectStore, Progress, Repository, SnapshotId, jobs,
-    store::{self, Credentials},
-};
+use cetcd_backup::{About, BackupKey, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs, store::Credentials};
 use cetcd_core::{
     Clock, Entropy, InstanceId,
-    backup::{Contents, Origin, RestoreTestReport, Snapshot, SnapshotState},
+    backup::{Contents, Finding, Origin, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name, location},
 };
 use cetcd_etcd::operator::EtcdOperator;
 use cetcd_runtime::Software;
 use cetcd_store::{Compare, Store, Txn, records, seal::Sealer};
 use futures::TryStreamExt;
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 use zeroize::Zeroizing;
 
-use super::{BackupError, Backups, Cause, Source, moving::Moving, pace};
+pub use self::search::Moved;
+use self::{
+    places::{Known, Place},
+    search::{Search, limited},
+};
+use super::{BackupError, Backups, Cause, Source, Taken, moving::Moving, pace};
 
 /// What was left by tries is removed once it is older: none takes so long between its data and its manifest.
 const ORPHANED_AFTER: SignedDuration = SignedDuration::from_hours(1);
+
+/// Data without a manifest is removed only when it is seen again after this long: the manifest may still be on its way
+/// from another bucket.
+const ORPHAN_CONFIRMED_AFTER: SignedDuration = SignedDuration::from_hours(23);
 
 /// The largest sealed key that is read, in bytes: it has 73.
 const MOST_KEY_BYTES: usize = 1024;
@@ -50,6 +59,8 @@ pub struct StorageDependencies {
     pub admin: Arc<dyn EtcdOperator>,
     /// Where plain snapshots are while they are restored or tested: on the disk of the members' data.
     pub work_dir: PathBuf,
+    /// The service's data directory, as an absolute path. Backups are in it until `backup.url` is set.
+    pub data_dir: PathBuf,
     /// Where backups go that name no bucket.
     pub location: Location,
     /// What its service knows us by; for S3 what the environment knows where absent.
@@ -63,24 +74,26 @@ pub struct StorageDependencies {
 /// Backups in object storage.
 pub struct StoredBackups {
     dependencies: StorageDependencies,
-    /// Those that were opened, by bucket.
-    opened: Mutex<BTreeMap<Option<String>, Place>>,
+    /// The locations that were opened.
+    opened: Mutex<Vec<(Known, Place)>>,
     /// What moves now.
     moving: Moving,
-}
-
-/// One bucket.
-#[derive(Clone)]
-struct Place {
-    objects: Arc<dyn ObjectStore>,
-    repository: Repository,
+    /// When each orphan was first seen, by location and instance.
+    orphans: Mutex<BTreeMap<(String, InstanceId), BTreeMap<SnapshotId, Timestamp>>>,
+    /// Names this process's probe object.
+    probe_token: String,
+    /// Whether a request to the configured storage failed since the last probe.
+    is_suspect: AtomicBool,
 }
 
 impl From<cetcd_backup::Error> for BackupError {
     fn from(error: cetcd_backup::Error) -> Self {
         let cause = match error {
             cetcd_backup::Error::Damaged { .. } => Cause::Damaged,
-            cetcd_backup::Error::NoSnapshot { .. } => Cause::Missing,
+            cetcd_backup::Error::NoSnapshot { .. } | cetcd_backup::Error::NoData { .. } => Cause::Missing,
+            cetcd_backup::Error::Refused { .. }
+            | cetcd_backup::Error::Url { .. }
+            | cetcd_backup::Error::Newer { .. } => Cause::Denied,
             _ => Cause::Passing,
         };
         Self { reason: error.to_string(), cause }
@@ -96,7 +109,14 @@ impl From<cetcd_store::Error> for BackupError {
 impl StoredBackups {
     /// Backups at `parts.location`.
     pub fn new(dependencies: StorageDependencies) -> Self {
-        Self { dependencies, opened: Mutex::default(), moving: Moving::default() }
+        Self {
+            probe_token: dependencies.entropy.lowercase_alphanumeric(12),
+            dependencies,
+            opened: Mutex::default(),
+            moving: Moving::default(),
+            orphans: Mutex::default(),
+            is_suspect: AtomicBool::default(),
+        }
     }
 
     /// How far the snapshot is that is being taken as this object, or brought for this restore.
@@ -116,7 +136,7 @@ impl StoredBackups {
 
     /// Writes the plain snapshot, which `etcdutl` takes, to `into`. It is there only once every bit was checked.
     pub async fn download(&self, snapshot: &Snapshot, into: &Path, progress: &Progress) -> Result<(), BackupError> {
-        let place = self.place(snapshot.bucket.as_deref())?;
+        let place = self.place_of(snapshot).await?;
         let key = self.known_key(&snapshot.instance, &place).await?;
         let id = object_id(snapshot)?;
         place.repository.download(&key, &snapshot.instance, &id, into, progress).await?;
@@ -125,7 +145,7 @@ impl StoredBackups {
 
     /// Reads the snapshot whole and checks every bit.
     pub async fn verify(&self, snapshot: &Snapshot, progress: &Progress) -> Result<(), BackupError> {
-        let place = self.place(snapshot.bucket.as_deref())?;
+        let place = self.place_of(snapshot).await?;
         let key = self.known_key(&snapshot.instance, &place).await?;
         place.repository.verify(&key, &snapshot.instance, &object_id(snapshot)?, progress).await?;
         Ok(())
@@ -138,20 +158,6 @@ impl StoredBackups {
     /// Where the plain snapshot of a restore is: only once all of it was opened.
     fn plain(&self, restore: &str) -> PathBuf {
         self.restores().join(format!("{restore}.db"))
-    }
-
-    fn place(&self, bucket: Option<&str>) -> Result<Place, BackupError> {
-        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(place) = opened.get(&bucket.map(str::to_owned)) {
-            return Ok(place.clone());
-        }
-        let own = &self.dependencies.location;
-        let location = bucket.map_or_else(|| Ok(own.clone()), |bucket| own.in_bucket(bucket))?;
-        let objects = store::open_with(&location, self.dependencies.credentials.as_ref())?;
-        let (clock, entropy) = (Arc::clone(&self.dependencies.clock), Arc::clone(&self.dependencies.entropy));
-        let place = Place { repository: Repository::new(Arc::clone(&objects), clock, entropy), objects };
-        opened.insert(bucket.map(str::to_owned), place.clone());
-        Ok(place)
     }
 
     /// The key of the instance's backups, from the store, else from beside them; `None` where it has none.
@@ -179,7 +185,7 @@ impl StoredBackups {
     async fn known_key(&self, id: &InstanceId, place: &Place) -> Result<BackupKey, BackupError> {
         let unknown = || BackupError {
             reason: format!("what the backups of {id} were encrypted with is neither in the store nor beside them"),
-            cause: Cause::Damaged,
+            cause: Cause::Missing,
         };
         self.key(id, place).await?.ok_or_else(unknown)
     }
@@ -197,11 +203,58 @@ impl StoredBackups {
         }
         // What is there now, whichever process drew it.
         let key = self.known_key(id, place).await?;
+        self.keep_key_beside(id, &key, place).await?;
+        Ok(key)
+    }
+
+    /// Writes the sealed key beside the backups unless it is there.
+    async fn keep_key_beside(&self, id: &InstanceId, key: &BackupKey, place: &Place) -> Result<(), BackupError> {
         if read_small(place.objects.as_ref(), &key_object(id)).await?.is_none() {
-            let sealed = self.dependencies.sealer.seal(&context, key.as_bytes());
+            let sealed = self.dependencies.sealer.seal(&records::backup_key_key(id), key.as_bytes());
             write_small(place.objects.as_ref(), &key_object(id), sealed).await?;
         }
-        Ok(key)
+        Ok(())
+    }
+
+    /// Stores a snapshot in `place`, unless an earlier attempt did.
+    async fn store_in(&self, place: &Place, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError> {
+        let (id, object) = (&snapshot.instance, object_id(snapshot)?);
+        let key = self.key_to_write(id, place).await?;
+        self.remember_configured().await?;
+        match place.repository.manifest(&key, id, &object).await {
+            // A try whose end was not observed.
+            Ok(manifest) => {
+                place.repository.check_readable(id, &object).await?;
+                return Ok(contents(&manifest));
+            }
+            Err(cetcd_backup::Error::NoSnapshot { .. }) => {}
+            Err(error) => return Err(error.into()),
+        }
+        if snapshot.attempts > 1 {
+            place.repository.abort_uploads(id, &object).await;
+        }
+        let origin = serde_json::to_string(&snapshot.origin).unwrap_or_default();
+        let outline = serde_json::to_string(&from.outline).unwrap_or_default();
+        let about = About {
+            id: object,
+            name: snapshot.name.clone(),
+            instance: id.clone(),
+            account: snapshot.account.clone(),
+            region: snapshot.region.clone(),
+            cluster_id: from.cluster_id,
+            etcd_version: from.version.clone(),
+            labels: BTreeMap::from([(ORIGIN.to_owned(), origin), (OUTLINE.to_owned(), outline)]),
+        };
+        let progress = self.moving.begin(&snapshot.object);
+        progress.expect(from.database_bytes);
+        let (admin, origin) = (self.dependencies.admin.as_ref(), &snapshot.origin);
+        let held_back = pace::to_begin_with(origin);
+        let stream = admin.snapshot(&from.target, from.login.as_ref()).await.map_err(of_etcd)?.paced(held_back.clone());
+        let manifest = tokio::select! {
+            created = place.repository.create(&key, about, stream, &progress) => created?,
+            never = pace::follow(admin, &from.target, origin, &held_back) => match never {},
+        };
+        Ok(contents(&manifest))
     }
 }
 
@@ -251,51 +304,32 @@ fn contents(manifest: &Manifest) -> Contents {
 
 #[async_trait]
 impl Backups for StoredBackups {
-    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError> {
-        let (id, object) = (&snapshot.instance, object_id(snapshot)?);
+    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Taken, BackupError> {
         let place = self.place(snapshot.bucket.as_deref())?;
-        let key = self.key_to_write(id, &place).await?;
-        match place.repository.manifest(&key, id, &object).await {
-            // A try whose end was not observed.
-            Ok(manifest) => return Ok(contents(&manifest)),
-            Err(cetcd_backup::Error::NoSnapshot { .. }) => {}
-            Err(error) => return Err(error.into()),
-        }
-        let origin = serde_json::to_string(&snapshot.origin).unwrap_or_default();
-        let outline = serde_json::to_string(&from.outline).unwrap_or_default();
-        let about = About {
-            id: object,
-            name: snapshot.name.clone(),
-            instance: id.clone(),
-            account: snapshot.account.clone(),
-            region: snapshot.region.clone(),
-            cluster_id: from.cluster_id,
-            etcd_version: from.version.clone(),
-            labels: BTreeMap::from([(ORIGIN.to_owned(), origin), (OUTLINE.to_owned(), outline)]),
-        };
-        let progress = self.moving.begin(&snapshot.object);
-        progress.expect(from.database_bytes);
-        let (admin, origin) = (self.dependencies.admin.as_ref(), &snapshot.origin);
-        let held_back = pace::to_begin_with(origin);
-        let stream = admin.snapshot(&from.target, from.login.as_ref()).await.map_err(of_etcd)?.paced(held_back.clone());
-        let manifest = tokio::select! {
-            created = place.repository.create(&key, about, stream, &progress) => created?,
-            never = pace::follow(admin, &from.target, origin, &held_back) => match never {},
-        };
-        Ok(contents(&manifest))
+        let contents = self.store_in(&place, snapshot, from).await.inspect_err(|_| self.suspect())?;
+        Ok(Taken { contents, location: place.name })
     }
 
     async fn stored(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, BackupError> {
+        // Earlier releases accepted such names, and could store nothing under them.
+        if bucket.is_some_and(|name| !is_bucket_name(name)) {
+            return Ok(Vec::new());
+        }
         let place = self.place(bucket)?;
-        let Some(key) = self.key(instance, &place).await? else { return Ok(Vec::new()) };
+        let Some(key) = limited(self.key(instance, &place)).await? else { return Ok(Vec::new()) };
+        if !limited(place.repository.inventory(instance)).await?.has_snapshots() {
+            return Ok(Vec::new());
+        }
         let listing = place.repository.list(&key, instance).await?;
+        // Listed after the manifests, so that it includes the data of a snapshot that was finished meanwhile.
+        let inventory = limited(place.repository.inventory(instance)).await?;
         for (id, error) in &listing.unusable {
             tracing::error!(%instance, snapshot = %id, %error, "a stored snapshot cannot be used");
         }
         let record = |stored: cetcd_backup::Stored| {
             let about = &stored.manifest.about;
             let origin = about.labels.get(ORIGIN).and_then(|text| serde_json::from_str(text).ok());
-            Snapshot {
+            let mut snapshot = Snapshot {
                 name: about.name.clone(),
                 instance: about.instance.clone(),
                 account: about.account.clone(),
@@ -320,36 +354,79 @@ impl Backups for StoredBackups {
                 deleting: false,
                 held_for: BTreeMap::new(),
                 raised_to: 0,
-            }
+                location: None,
+                trouble: None,
+                test_error: String::new(),
+                record_only: false,
+            };
+            let sightings = [(place.name.clone(), inventory.sighting(&about.id, stored.manifest.stored_bytes))];
+            snapshot.note(location::find(&snapshot, &place.name, &sightings), self.dependencies.clock.now());
+            snapshot
         };
         Ok(listing.snapshots.into_iter().map(record).collect())
     }
 
-    async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
-        let place = self.place(snapshot.bucket.as_deref())?;
-        Ok(place.repository.delete(&snapshot.instance, &object_id(snapshot)?).await?)
+    async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<Finding>, BackupError> {
+        let mut search = Search::begin(self).await?;
+        let mut findings = Vec::with_capacity(snapshots.len());
+        for snapshot in snapshots {
+            let open = snapshot.trouble.is_some() || !snapshot.test_error.is_empty();
+            findings.push(search.find(snapshot, open).await);
+        }
+        Ok(findings)
     }
 
-    async fn collect_orphans(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<(), BackupError> {
-        let now = self.dependencies.clock.now();
+    async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
+        self.remove_everywhere(snapshot).await
+    }
+
+    async fn collect_orphans(
+        &self,
+        instance: &InstanceId,
+        bucket: Option<&str>,
+        recorded: &BTreeSet<String>,
+    ) -> Result<(), BackupError> {
+        if bucket.is_some_and(|name| !is_bucket_name(name)) {
+            return Ok(());
+        }
+        let (place, now) = (self.place(bucket)?, self.dependencies.clock.now());
+        let key = (place.name.clone(), instance.clone());
+        let earlier = self.orphans.lock().unwrap_or_else(PoisonError::into_inner).remove(&key).unwrap_or_default();
+        let mut waiting = BTreeMap::new();
+        let may_go = |id: &SnapshotId| {
+            if recorded.contains(id.as_str()) {
+                return false;
+            }
+            let since = earlier.get(id).copied().unwrap_or(now);
+            waiting.insert(id.clone(), since);
+            now.duration_since(since) >= ORPHAN_CONFIRMED_AFTER
+        };
         let before = now.saturating_sub(ORPHANED_AFTER).unwrap_or(now);
-        self.place(bucket)?.repository.collect_orphans(instance, before).await?;
-        Ok(())
+        let collected = limited(place.repository.collect_orphans(instance, before, may_go)).await;
+        if !waiting.is_empty() {
+            self.orphans.lock().unwrap_or_else(PoisonError::into_inner).insert(key, waiting);
+        }
+        collected.map(drop)
     }
 
     async fn forget(&self, instance: &InstanceId) -> Result<(), BackupError> {
         let opened: Vec<Place> = {
             let opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
-            opened.values().cloned().collect()
+            opened.iter().map(|(_, place)| place.clone()).collect()
         };
-        for place in opened {
-            place.objects.delete(&key_object(instance)).await?;
+        // A leftover sealed key is harmless, and an unrelated bucket that is down must not block a deletion.
+        let removals =
+            opened.iter().map(|place| async move { (place, Self::remove_unused_key(instance, place).await) });
+        for (place, removed) in futures::future::join_all(removals).await {
+            if let Err(error) = removed {
+                tracing::warn!(%instance, location = place.name, %error, "cannot remove the key of deleted backups");
+            }
         }
         Ok(())
     }
 
     async fn fetch(&self, snapshot: &Snapshot, restore: &str) -> Result<(), BackupError> {
-        let place = self.place(snapshot.bucket.as_deref())?;
+        let place = self.place_of(snapshot).await?;
         let key = self.known_key(&snapshot.instance, &place).await?;
         let plain = self.plain(restore);
         // Half of it may be there, from a try that was cut off.
@@ -381,7 +458,7 @@ impl Backups for StoredBackups {
         snapshot: &Snapshot,
         software: &dyn Software,
     ) -> Result<RestoreTestReport, BackupError> {
-        let place = self.place(snapshot.bucket.as_deref())?;
+        let place = self.place_of(snapshot).await?;
         let key = self.known_key(&snapshot.instance, &place).await?;
         let missing =
             || BackupError { reason: format!("nothing is known of {}", snapshot.name), cause: Cause::Damaged };

@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     EtcdVersion, Instance, Status, Task,
-    backup::{Contents, Outline, Snapshot, SnapshotState},
+    backup::{Origin, Outline, Snapshot, SnapshotState},
     event::{Event, EventKind, Level},
     observed::Observed,
     plan::serves,
@@ -17,7 +17,7 @@ use cetcd_store::{
 use jiff::Timestamp;
 use zeroize::Zeroizing;
 
-use super::{BackupError, Cause, Source};
+use super::{BackupError, Cause, Source, Taken};
 use crate::{Error, Result, World, observe::target, opened::Certificates};
 
 /// How often the outcome of a try is written again that lost a race to another writer of its record.
@@ -51,9 +51,9 @@ pub(crate) async fn take_now(
         None => Err(BackupError { reason: "no member serves that could be asked".to_owned(), cause: Cause::Passing }),
     };
     let took = world.clock.now().duration_since(since).as_secs_f64();
-    world.backup_metrics.took(taken.as_ref().ok().map(|contents| contents.bytes), took);
+    world.backup_metrics.took(taken.as_ref().ok().map(|taken| taken.contents.bytes), took);
     match &taken {
-        Ok(contents) => tracing::info!(
+        Ok(Taken { contents, .. }) => tracing::info!(
             instance = %id, snapshot = snapshot.name, bytes = contents.bytes, stored = contents.stored_bytes,
             revision = contents.revision, seconds = took, "took a snapshot"
         ),
@@ -124,7 +124,7 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
 }
 
 /// Writes how the try ended, and what its task shows of that. Someone may have asked for its deletion meanwhile.
-async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Contents, &BackupError>) -> Result<Record<Snapshot>> {
+async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Taken, &BackupError>) -> Result<Record<Snapshot>> {
     let key = records::snapshot_key(&tried.instance, &tried.name);
     let changed = || Error::Conflict { what: format!("the snapshot {}", tried.name) };
     let written = retry(ATTEMPTS, || async {
@@ -138,7 +138,14 @@ async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Contents, &Bac
         }
         let now = world.clock.now();
         match outcome {
-            Ok(contents) => snapshot.succeed(contents.clone(), now),
+            Ok(Taken { contents, location }) => {
+                snapshot.succeed(contents.clone(), now);
+                snapshot.location = Some(location.clone());
+            }
+            // A user is waiting for this one. Scheduled snapshots are retried, in case the storage is fixed meanwhile.
+            Err(error) if error.cause == Cause::Denied && snapshot.origin == Origin::Manual => {
+                snapshot.fail_for_good(&error.reason, now);
+            }
             Err(error) if error.cause == Cause::Refused => snapshot.fail_for_good(&error.reason, now),
             Err(error) => snapshot.fail(&error.reason, now),
         }

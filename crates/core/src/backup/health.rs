@@ -4,7 +4,7 @@ use std::borrow::Borrow;
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Policy, Snapshot, SnapshotState};
+use super::{Policy, Snapshot, SnapshotState, StorageHealth, TroubleKind};
 use crate::{
     Instance,
     condition::{Condition, ConditionKind},
@@ -30,7 +30,39 @@ pub fn conditions(
         recent(instance, &policies, &snapshots, now),
         verified(instance, &policies, &snapshots, now),
         removed(instance, &snapshots),
+        present(instance, &snapshots),
     ]
+}
+
+/// Whether the storage that the instance's new backups go to passed its last probe.
+pub fn storage(instance: &Instance, policies: &[impl Borrow<Policy>], health: &StorageHealth) -> Condition {
+    let kind = ConditionKind::BackupStorageUsable;
+    match health.failure_for(instance, policies) {
+        Some(failure) => {
+            Condition::new(kind, false, Fact::StorageProbeFailed { error: failure.reason.clone() }, failure.since)
+        }
+        None => Condition::new(kind, true, Reason::default(), instance.created_at),
+    }
+}
+
+/// Every stored snapshot was found at the last check.
+fn present(instance: &Instance, snapshots: &[&Snapshot]) -> Condition {
+    let kind = ConditionKind::BackupsPresent;
+    let stored = snapshots.iter().filter(|snapshot| snapshot.is_stored());
+    let troubled: Vec<_> = stored.filter_map(|snapshot| Some((snapshot, snapshot.trouble.as_ref()?))).collect();
+    let Some(since) = troubled.iter().map(|(_, trouble)| trouble.since).min() else {
+        return Condition::new(kind, true, Reason::default(), instance.created_at);
+    };
+    let fact = |kind: TroubleKind| {
+        let of_kind = troubled.iter().filter(|(_, trouble)| trouble.kind == kind);
+        let (snapshot, trouble) = of_kind.clone().max_by_key(|(snapshot, _)| snapshot.taken_at())?;
+        let (count, name, error) = (of_kind.count(), snapshot.name.clone(), trouble.reason.clone());
+        Some(match kind {
+            TroubleKind::Missing => Fact::BackupsMissing { count, name, error },
+            TroubleKind::Unreadable => Fact::BackupsUnreadable { count, name, error },
+        })
+    };
+    Condition::new(kind, false, Reason::from(fact(TroubleKind::Missing)).and(fact(TroubleKind::Unreadable)), since)
 }
 
 fn after(at: Timestamp, seconds: i64) -> Timestamp {
@@ -93,6 +125,7 @@ fn removed(instance: &Instance, snapshots: &[&Snapshot]) -> Condition {
 /// The last restore test passed, and none that is wanted has waited for long.
 fn verified(instance: &Instance, policies: &[&Policy], snapshots: &[&Snapshot], now: Timestamp) -> Condition {
     let kind = ConditionKind::BackupsProved;
+    let snapshots: &[&Snapshot] = &snapshots.iter().copied().filter(|s| !s.is_missing()).collect::<Vec<_>>();
     let tested = snapshots.iter().filter_map(|snapshot| Some((snapshot, snapshot.restore_test.as_ref()?)));
     let last = tested.max_by_key(|(_, restore_test)| restore_test.at);
     if let Some((snapshot, restore_test)) = last
@@ -119,7 +152,9 @@ fn verified(instance: &Instance, policies: &[&Policy], snapshots: &[&Snapshot], 
         let overdue_at = after(snapshot.ended_at.unwrap_or(snapshot.requested_at), RESTORE_TEST_TIMEOUT);
         if now >= overdue_at {
             let fact = Fact::AwaitsRestoreTest { name: snapshot.name.clone(), hours: RESTORE_TEST_TIMEOUT / 3600 };
-            return Condition::new(kind, false, fact, overdue_at);
+            let error = Some(snapshot.test_error.clone()).filter(|error| !error.is_empty());
+            let reason = Reason::from(fact).and(error.map(|error| Fact::RestoreTestBlocked { error }));
+            return Condition::new(kind, false, reason, overdue_at);
         }
     }
     match last {

@@ -150,7 +150,7 @@ fn collect(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
 
 /// The newest that was never restored, where its policy wants that by now. What a request asked for is tested once.
 fn test_restore(observation: &Observation<'_>) -> Option<Next> {
-    let is_kept = |snapshot: &&Snapshot| snapshot.state == SnapshotState::Done && !snapshot.deleting;
+    let is_kept = |snapshot: &&Snapshot| snapshot.is_stored() && snapshot.trouble.is_none();
     let mut done: Vec<&Snapshot> = observation.snapshots.iter().filter(is_kept).collect();
     done.sort_by(|a, b| b.taken_at().cmp(&a.taken_at()).then_with(|| b.name.cmp(&a.name)));
     let wanted = |snapshot: &&&Snapshot| {
@@ -166,7 +166,9 @@ fn test_restore(observation: &Observation<'_>) -> Option<Next> {
         let since = done.iter().filter(not_after).take_while(|other| other.restore_test.is_none()).count();
         since >= policy.test_every as usize || done.iter().filter(not_after).all(|other| other.restore_test.is_none())
     };
-    let next = done.iter().filter(|snapshot| snapshot.restore_test.is_none()).find(wanted)?;
+    let due = done.iter().filter(|snapshot| snapshot.restore_test.is_none() || snapshot.test_wanted).filter(wanted);
+    // A test that cannot run must not block the others, and first tests go before repeated ones.
+    let next = due.min_by_key(|snapshot| (!snapshot.test_error.is_empty(), snapshot.restore_test.is_some()))?;
     Some(Next::RestoreTest { name: next.name.clone() })
 }
 

@@ -1,4 +1,5 @@
-//! What is kept. The newest good snapshot always is, and so is the newest that was verified.
+//! What is kept. The newest good snapshot always is, and so is the newest that was verified. A snapshot that is missing or
+//! unreadable is left out: it is never deleted, and it takes the place of no other.
 
 use std::collections::BTreeSet;
 
@@ -19,7 +20,8 @@ const MONDAY: i64 = -3 * DAY;
 /// Those of `snapshots` (all of one instance) that need not be kept, the oldest first. Never one that a request
 /// asked for, nor one of a policy that is gone: its snapshots may still be wanted.
 pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Snapshot> {
-    let mut all: Vec<&Snapshot> = snapshots.iter().filter(|snapshot| !snapshot.deleting).collect();
+    let mut all: Vec<&Snapshot> =
+        snapshots.iter().filter(|snapshot| !snapshot.deleting && !is_in_doubt(snapshot)).collect();
     all.sort_by(|a, b| b.taken_at().cmp(&a.taken_at()).then_with(|| b.name.cmp(&a.name)));
     let done = || all.iter().copied().filter(|snapshot| snapshot.state == SnapshotState::Done);
 
@@ -45,6 +47,12 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
         all.into_iter().filter(|s| !s.is_open() && is_ours(s) && !kept.contains(s.name.as_str())).collect();
     surplus.reverse();
     surplus
+}
+
+/// Whether it is unknown if the snapshot restores: it cannot be read, or it failed a test that is about to be repeated.
+fn is_in_doubt(snapshot: &Snapshot) -> bool {
+    let failed = snapshot.restore_test.as_ref().is_some_and(|test| !test.passed);
+    snapshot.trouble.is_some() || (failed && snapshot.test_wanted)
 }
 
 fn name(snapshot: &Snapshot) -> &str {
@@ -77,7 +85,7 @@ mod tests {
     use super::*;
     use crate::{
         backup::{
-            RestoreTestReport, Tiers,
+            Finding, RestoreTestReport, Tiers, TroubleKind,
             testing::{manual, policy, taken},
         },
         testing::at,
@@ -97,6 +105,17 @@ mod tests {
     fn the_oldest_beyond_the_count_go_first() {
         let all: Vec<Snapshot> = (1..=5).map(|n| taken("p", n * 100)).collect();
         assert_eq!(names(&surplus(&[policy("p", 100, 2)], &all)), ["p-100", "p-200", "p-300"]);
+    }
+
+    #[test]
+    fn missing_and_unreadable_snapshots_are_neither_deleted_nor_counted() {
+        for kind in [TroubleKind::Missing, TroubleKind::Unreadable] {
+            let mut all: Vec<Snapshot> = (1..=5).map(|n| taken("p", n * 100)).collect();
+            for index in [0, 3, 4] {
+                all[index].note(Finding::Unusable(kind, String::new()), at(600));
+            }
+            assert_eq!(names(&surplus(&[policy("p", 100, 1)], &all)), ["p-200"]);
+        }
     }
 
     #[test]

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Outline, Policy};
+use super::{Outline, Policy, Trouble};
 use crate::{Entropy, EtcdVersion, Instance, InstanceId, Status};
 
 /// A snapshot that was asked for, is being taken, or is there. It outlives its instance.
@@ -45,6 +45,13 @@ pub struct Snapshot {
     /// What it is called in the object storage, drawn with the record: a try that is repeated finds what the one
     /// before it left.
     pub object: String,
+    /// Where its objects were written or last found, bucket included. Absent until then, also in records of earlier
+    /// releases.
+    #[serde(default)]
+    pub location: Option<String>,
+    /// Why its objects could not be found or read at the last check.
+    #[serde(default)]
+    pub trouble: Option<Trouble>,
     /// What it holds, once it is there.
     pub contents: Option<Contents>,
     /// How it was last verified.
@@ -53,11 +60,17 @@ pub struct Snapshot {
     /// A restore test was asked for, whatever its policy says.
     #[serde(default, rename = "drill_wanted")]
     pub test_wanted: bool,
+    /// Why the last attempt at a restore test could not run; empty otherwise.
+    #[serde(default)]
+    pub test_error: String,
     /// The other accounts that may make instances of it.
     #[serde(default)]
     pub shared_with: BTreeSet<String>,
     /// It is to be removed.
     pub deleting: bool,
+    /// Its deletion removes only the record and leaves the storage alone.
+    #[serde(default)]
+    pub record_only: bool,
     /// Why it is still there though it is to go; absent unless the storage refused to remove it.
     #[serde(default)]
     pub refusal: Option<Refusal>,
@@ -194,6 +207,10 @@ impl Snapshot {
             user: None,
             bucket: None,
             object,
+            location: None,
+            trouble: None,
+            test_error: String::new(),
+            record_only: false,
             contents: None,
             restore_test: None,
             test_wanted: false,
@@ -234,8 +251,8 @@ impl Snapshot {
 
     /// Whether it was taken and nothing is known against it.
     pub fn is_good(&self) -> bool {
-        self.state == SnapshotState::Done
-            && !self.deleting
+        self.is_stored()
+            && !self.is_missing()
             && self.restore_test.as_ref().is_none_or(|restore_test| restore_test.passed)
     }
 

@@ -231,6 +231,20 @@ conditions! {
         advice: "Free space on the file system that the reason names, or make it larger: `du -xh --max-depth=3 PATH | sort -h | tail` shows what takes it. Members end when they cannot write."
             / "请在所示文件系统上释放空间或扩容：`du -xh --max-depth=3 PATH | sort -h | tail` 可查看占用。无法写入时成员会退出。",
     }
+    /// The storage that new backups go to passed its last probe.
+    BackupStorageUsable {
+        Warning, alert: "EtcdBackupStorageFailing", next: "cetcd doctor",
+        trouble: "the backup storage is failing" / "备份存储不可用",
+        advice: "The service could not list, write, read or delete a test object. Fix the cause shown in the reason. Check that the storage is reachable, that the bucket exists, and that `backup.url` and its credentials are correct. The condition clears at the next successful probe."
+            / "服务无法列出、写入、读取或删除测试对象。请根据所示原因处理：确认存储可以访问、存储桶存在，且 `backup.url` 及其凭据正确。下次探测成功后，该状况会自动解除。",
+    }
+    /// Every stored snapshot was found at the last check.
+    BackupsPresent {
+        Warning, alert: "EtcdBackupMissing", next: "cetcd snapshot list ID",
+        trouble: "a backup is missing or unreadable" / "有备份缺失或无法读取",
+        advice: "Nothing is deleted because of this, and it clears when the objects can be read again. Finish any copy in progress and check `backup.url`. If the objects are somewhere else, run `cetcd snapshot move ID --from URL` on the server. If they are lost, take a new snapshot and remove the record with `cetcd snapshot delete ID NAME --record-only`."
+            / "服务不会因此删除任何数据，对象恢复可读后该状况会自动解除。请先完成正在进行的复制，并检查 `backup.url`。若对象在其他位置，请在服务器上执行 `cetcd snapshot move ID --from URL`。若对象已丢失，请新建快照，并用 `cetcd snapshot delete ID NAME --record-only` 删除记录。",
+    }
     /// The newest good backup is as recent as the policies want.
     BackupsRecent {
         Warning, alert: "EtcdBackupOverdue", next: "cetcd snapshot list ID",

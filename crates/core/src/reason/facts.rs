@@ -323,6 +323,15 @@ facts! {
     BackupFailed { name: String, error: String } "{name} failed: {error}" / "{name} 失败：{error}",
     RemovalRefused { count: usize, name: String, error: String }
         "the storage refuses to remove {count} snapshots, {name} the last: {error}" / "存储拒绝删除 {count} 个快照，最近一个是 {name}：{error}",
+    StorageProbeFailed { error: String } "the storage probe failed: {error}" / "存储探测失败：{error}",
+    BackupsMissing { count: usize, name: String, error: String }
+        "missing snapshots: {count}; the newest is {name}: {error}" / "{count} 个快照缺失，最新的是 {name}：{error}",
+    BackupsUnreadable { count: usize, name: String, error: String }
+        "unreadable snapshots: {count}; the newest is {name}: {error}" / "{count} 个快照无法读取，最新的是 {name}：{error}",
+    BackupsLeft { count: usize, error: String }
+        "the instance is deleted, but {count} of its snapshots could not be removed and will be retried: {error}"
+        / "实例已删除，但有 {count} 个快照未能删除，稍后会重试：{error}",
+    RestoreTestBlocked { error: String } "the restore test could not run: {error}" / "恢复测试无法运行：{error}",
     DoesNotRestore { name: String, error: String } "{name} does not restore: {error}" / "{name} 无法恢复：{error}",
     AwaitsRestoreTest { name: String, hours: i64 }
         "{name} has waited for its restore test for more than {hours} hours" / "{name} 等待恢复测试已超过 {hours} 小时",

@@ -53,7 +53,10 @@ impl Handler<DescribeEtcdBackups> for Service {
                 expected_bytes: transferred.expected,
             })
         });
-        Ok(DescribeEtcdBackupsResponse { backups, total_count, policies, restoring })
+        let health = self.view.backup_storage();
+        let failure = instance.and_then(|instance| health.failure_for(&instance, &self.view.policies_of(&instance.id)));
+        let storage_msg = failure.map(|failure| failure.reason.clone()).unwrap_or_default();
+        Ok(DescribeEtcdBackupsResponse { backups, total_count, policies, restoring, storage_msg })
     }
 }
 
@@ -68,7 +71,13 @@ fn attribute(filter: &Filter, index: usize) -> Result<fn(&Snapshot) -> &str, Err
 }
 
 fn state(snapshot: &Snapshot) -> &str {
-    if snapshot.deleting { "deleting" } else { snapshot.state.as_str() }
+    if snapshot.deleting {
+        "deleting"
+    } else if snapshot.is_missing() {
+        "missing"
+    } else {
+        snapshot.state.as_str()
+    }
 }
 
 fn shown(snapshot: &Snapshot, transferred: Option<Transferred>) -> EtcdBackup {
@@ -78,7 +87,11 @@ fn shown(snapshot: &Snapshot, transferred: Option<Transferred>) -> EtcdBackup {
         Origin::BeforeUpgrade { .. } => "before_upgrade",
         Origin::BeforeRestore { .. } => "before_restore",
     };
-    let (contents, restore_test) = (snapshot.contents.as_ref(), snapshot.restore_test.as_ref());
+    // A past test says nothing about objects that are gone.
+    let (contents, restore_test) =
+        (snapshot.contents.as_ref(), snapshot.restore_test.as_ref().filter(|_| !snapshot.is_missing()));
+    let refusal = snapshot.refusal.as_ref().map(|refusal| &refusal.reason);
+    let storage_msg = refusal.or(snapshot.trouble.as_ref().map(|trouble| &trouble.reason));
     EtcdBackup {
         name: snapshot.name.clone(),
         state: state(snapshot).to_owned(),
@@ -107,6 +120,9 @@ fn shown(snapshot: &Snapshot, transferred: Option<Transferred>) -> EtcdBackup {
         proved_at: restore_test.map(|restore_test| time(restore_test.at)),
         proof_millis: restore_test.map(|restore_test| restore_test.millis),
         proof_msg: restore_test.map(|restore_test| restore_test.message.clone()).unwrap_or_default(),
+        location: snapshot.location.clone(),
+        storage_msg: storage_msg.cloned().unwrap_or_default(),
+        proof_blocked_msg: snapshot.test_error.clone(),
     }
 }
 

@@ -45,6 +45,7 @@ impl Wanted {
         let security = parameters::security(advanced.security_settings)?;
         let auto_compaction = advanced.auto_compaction_settings.map(parameters::auto_compaction).transpose()?.flatten();
         let watch = advanced.monitor_settings.map(|wanted| monitoring::watch(wanted, Some(vpc))).transpose()?;
+        parameters::check_bucket(advanced.backup_settings.as_ref(), "AdvancedSettings.BackupSettings")?;
         let (backup, backup_password) = advanced.backup_settings.map_or_else(Default::default, parameters::backup);
         let charge = parameters::charge(request.charge_type, request.charge_prepaid, "ChargePrepaid")?;
         let spec = Spec {

@@ -5,11 +5,7 @@ use cetcd_api::{
     Error,
     actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, DeleteEtcdInstance, DeleteEtcdInstanceRequest},
 };
-use cetcd_core::{
-    Instance,
-    backup::{Snapshot, SnapshotState},
-    task::TaskKind,
-};
+use cetcd_core::{Instance, backup::Snapshot, task::TaskKind};
 use jiff::Timestamp;
 
 use super::Service;
@@ -34,9 +30,8 @@ impl Service {
     async fn end(&self, instance: &Instance, since: Timestamp, now: Timestamp) -> Result<(), Error> {
         let (id, context) = (instance.id.to_string(), as_root(instance, now));
         // No client has written since: whichever came after has everything.
-        let is_last = |snapshot: &Snapshot| {
-            snapshot.state == SnapshotState::Done && !snapshot.deleting && snapshot.taken_at() >= since
-        };
+        let is_last =
+            |snapshot: &Snapshot| snapshot.is_stored() && snapshot.trouble.is_none() && snapshot.taken_at() >= since;
         let snapshots = self.view.snapshots_of(&instance.id);
         if !snapshots.iter().any(|snapshot| is_last(snapshot)) {
             if snapshots.iter().any(|snapshot| snapshot.is_open()) {

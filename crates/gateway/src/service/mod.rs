@@ -59,6 +59,7 @@ mod runtimes;
 mod settings;
 mod silences;
 mod snapshots;
+mod storage;
 mod surroundings;
 mod tasks;
 #[cfg(test)]
@@ -80,6 +81,7 @@ pub use discovery::{Discovery, StoredTargets};
 pub use keys::KeyAccess;
 pub use prometheus::PrometheusCatalogue;
 pub use queue::Queues;
+pub use storage::Locate;
 pub use transfers::{Transferred, Transfers};
 pub use usage::{Charging, Prices};
 
@@ -130,6 +132,8 @@ pub struct Service {
     pub storage: Arc<dyn StoredSnapshots>,
     /// How far backups are that move now.
     pub transfers: Transfers,
+    /// Looks for a snapshot in the backup storage.
+    pub locate: Locate,
     /// What may be done with keys of instances through the API.
     pub key_access: KeyAccess,
     /// Where the audit log is, which is also read from; `None` where none is written.

@@ -157,6 +157,23 @@ fn seconds(retention: &str) -> Option<u64> {
     Some(total)
 }
 
+/// Refuses a `CosBucketName` that no storage accepts. `parameter` is the path of the settings in the request.
+pub(super) fn check_bucket(settings: Option<&EtcdBackupSettings>, parameter: &str) -> Result<(), Error> {
+    let name = settings.and_then(|settings| settings.cos_bucket_name.as_deref());
+    let Some(name) = name.filter(|name| !name.is_empty() && !cetcd_core::backup::is_bucket_name(name)) else {
+        return Ok(());
+    };
+    Err(Error::new(
+        Code::InvalidParameterValue,
+        format!(
+            "The value `{name}` of `{parameter}.CosBucketName` is not a bucket name. Use 3 to 63 lowercase letters, digits, `-`, `_` and single dots, starting with a letter or digit."
+        ),
+        format!(
+            "参数 `{parameter}.CosBucketName` 的取值 `{name}` 不是有效的存储桶名称。名称须为 3 到 63 个字符，以字母或数字开头，只能包含小写字母、数字、`-`、`_` 和不连续的 `.`。"
+        ),
+    ))
+}
+
 /// Null counts as left out, as everywhere.
 pub(super) fn backup(settings: EtcdBackupSettings) -> (BackupSettings, Option<Zeroizing<String>>) {
     let default = BackupSettings::default();

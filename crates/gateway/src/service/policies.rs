@@ -22,7 +22,7 @@ use super::{
     Service,
     commit::store_error,
     lookup::{being_deleted, well_formed},
-    parameters::backup,
+    parameters::{backup, check_bucket},
 };
 use crate::{Context, Handler};
 
@@ -36,6 +36,7 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
         request: CreateEtcdSnapshotPolicyRequest,
     ) -> Result<CreateEtcdSnapshotPolicyResponse, Error> {
         let name = request.snapshot_policy_name;
+        check_bucket(request.backup_settings.as_ref(), "BackupSettings")?;
         let (settings, password) = request.backup_settings.map_or_else(Default::default, backup);
         self.change_policy(context, &request.instance_id, &name, |instance, present| {
             let id = &instance.id;
@@ -68,6 +69,7 @@ impl Handler<ModifyEtcdSnapshotPolicy> for Service {
         request: ModifyEtcdSnapshotPolicyRequest,
     ) -> Result<ModifyEtcdSnapshotPolicyResponse, Error> {
         let (name, wanted) = (request.snapshot_policy_name, request.backup_settings);
+        check_bucket(Some(&wanted), "BackupSettings")?;
         self.change_policy(context, &request.instance_id, &name, |instance, present| {
             let id = &instance.id;
             let present = present.ok_or_else(|| not_found(id, &name))?;

@@ -24,6 +24,7 @@ use super::{
     parameters,
     settings::Settings,
     snapshots::{not_found, not_taken},
+    storage::unusable,
 };
 use crate::{Context, Handler};
 
@@ -40,6 +41,10 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         let snapshot = self.permitted(context, &source, name)?;
         if request.new_instance.is_none() && snapshot.account != *context.account {
             return Err(not_yours(&source, name));
+        }
+        let mut snapshot = Snapshot::clone(&snapshot);
+        if snapshot.is_stored() {
+            snapshot.note(self.find_objects(&snapshot).await, context.now);
         }
         let contents = restorable(&snapshot)?;
         let restore = Restore {
@@ -82,6 +87,9 @@ impl Service {
     ) -> Result<(), Error> {
         let change = |instance: &mut Instance| {
             check_version(contents, &instance.spec.version)?;
+            if !restore.skip_backup {
+                self.require_writable_storage(instance)?;
+            }
             instance.spec.restore = Some(restore.clone());
             Ok(())
         };
@@ -252,6 +260,9 @@ fn not_yours(source: &InstanceId, name: &str) -> Error {
 fn restorable(snapshot: &Snapshot) -> Result<&Contents, Error> {
     let contents = snapshot.contents.as_ref().filter(|_| snapshot.state == SnapshotState::Done && !snapshot.deleting);
     let contents = contents.ok_or_else(|| not_taken(snapshot))?;
+    if let Some(trouble) = &snapshot.trouble {
+        return Err(unusable(&snapshot.name, trouble));
+    }
     let Some(restore_test) = snapshot.restore_test.as_ref().filter(|restore_test| !restore_test.passed) else {
         return Ok(contents);
     };

@@ -12,7 +12,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     InstanceId, Task,
-    backup::{Origin, Snapshot, SnapshotState},
+    backup::{Origin, Snapshot, SnapshotState, bucket_for_requests},
     task::TaskKind,
 };
 use cetcd_store::{
@@ -63,7 +63,7 @@ impl Handler<CreateEtcdSnapshot> for Service {
             let snapshot = Snapshot {
                 task: Some(task.id.clone()),
                 user: request.user.clone().filter(|user| !user.is_empty()),
-                bucket: instance.spec.backup.cos_bucket_name.clone(),
+                bucket: bucket_for_requests(instance, &self.view.policies_of(id)),
                 ..wanted
             };
             let mut txn = Txn::new()
@@ -83,7 +83,7 @@ impl Handler<CreateEtcdSnapshot> for Service {
 }
 
 impl Handler<DescribeEtcdSnapshots> for Service {
-    /// Those that are there, the newest first. What is still being taken, or was abandoned, is shown by
+    /// Those that are there, the newest first. What is still being taken, was abandoned or is missing is shown by
     /// DescribeEtcdBackups and by its task.
     async fn handle(
         &self,
@@ -92,7 +92,7 @@ impl Handler<DescribeEtcdSnapshots> for Service {
     ) -> Result<DescribeEtcdSnapshotsResponse, Error> {
         let id = well_formed(&request.instance_id)?;
         let mut snapshots = self.visible_snapshots(context, id.as_str())?;
-        snapshots.retain(|snapshot| snapshot.state == SnapshotState::Done && !snapshot.deleting);
+        snapshots.retain(|snapshot| snapshot.is_stored() && !snapshot.is_missing());
         let shown = |snapshot: &Snapshot| EtcdSnapshot {
             name: snapshot.name.clone(),
             size: snapshot.contents.as_ref().map_or(0, |contents| contents.bytes),
@@ -112,6 +112,9 @@ impl Handler<DeleteEtcdSnapshot> for Service {
                 return Err(in_use(snapshot));
             }
             snapshot.deleting = true;
+            if request.record_only == Some(true) {
+                (snapshot.record_only, snapshot.refusal) = (true, None);
+            }
             Ok(())
         })
         .await?;
@@ -145,10 +148,21 @@ impl Handler<VerifyEtcdSnapshot> for Service {
         context: &Context,
         request: VerifyEtcdSnapshotRequest,
     ) -> Result<VerifyEtcdSnapshotResponse, Error> {
+        // The record then shows at once whether the test can run.
+        let visible = self.visible_snapshots(context, &request.instance_id)?;
+        let found = match visible.iter().find(|snapshot| snapshot.name == request.snapshot_name && snapshot.is_stored())
+        {
+            Some(snapshot) => Some((&snapshot.object, self.find_objects(snapshot).await)),
+            None => None,
+        };
         self.change_snapshot(context, &request.instance_id, &request.snapshot_name, |snapshot| {
             if snapshot.state != SnapshotState::Done {
                 return Err(not_taken(snapshot));
             }
+            if let Some((_, finding)) = found.as_ref().filter(|(object, _)| **object == snapshot.object) {
+                snapshot.note(finding.clone(), context.now);
+            }
+            snapshot.test_error.clear();
             snapshot.restore_test = None;
             snapshot.test_wanted = true;
             Ok(())

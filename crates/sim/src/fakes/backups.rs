@@ -1,16 +1,22 @@
 //! Object storage beside the simulated machine.
 
-use std::path::{Path, PathBuf};
+use std::{
+    collections::BTreeSet,
+    path::{Path, PathBuf},
+};
 
 use async_trait::async_trait;
-use cetcd_controller::backups::{BackupError, Backups, Cause, Source};
+use cetcd_controller::backups::{BackupError, Backups, Cause, Source, Taken};
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Contents, RestoreTestReport, Snapshot},
+    backup::{
+        Contents, Finding, RestoreTestReport, Snapshot, TroubleKind,
+        location::{Sighting, find},
+    },
 };
 
 use super::{SimEtcd, refused, time_of};
-use crate::{Sim, sim::State};
+use crate::{Flaw, Sim, sim::State, storage::LOCATIONS};
 
 /// Keeps backups where a crash does not reach them.
 pub(crate) struct SimBackups(pub Sim);
@@ -22,6 +28,8 @@ pub(crate) struct Stored {
     pub snapshot: Snapshot,
     /// What it holds; absent where the storing was cut off.
     pub contents: Option<Contents>,
+    /// The location that has its objects; absent while they have vanished or are half copied.
+    pub at: Option<&'static str>,
 }
 
 fn unavailable() -> BackupError {
@@ -50,11 +58,12 @@ fn key(snapshot: &Snapshot) -> (InstanceId, String) {
 
 #[async_trait]
 impl Backups for SimBackups {
-    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError> {
+    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Taken, BackupError> {
         let apply = |state: &mut State| {
-            let stored = state.host.stored.get(&key(snapshot)).and_then(|stored| stored.contents.clone());
-            if let Some(contents) = stored {
-                return Ok(contents);
+            let location = state.configured()?;
+            let stored = state.host.stored.get(&key(snapshot)).filter(|stored| stored.at == Some(location));
+            if let Some(contents) = stored.and_then(|stored| stored.contents.clone()) {
+                return Ok(Taken { contents, location: location.to_owned() });
             }
             let refused = |error: cetcd_etcd::Error| BackupError { reason: error.to_string(), cause: Cause::Passing };
             let (_, data) = SimEtcd::serving(state, &from.target).map_err(refused)?;
@@ -67,12 +76,12 @@ impl Backups for SimBackups {
                 stored_bytes: 4000,
                 sha256: String::new(),
             };
-            let whole = Stored { snapshot: snapshot.clone(), contents: Some(contents.clone()) };
+            let whole = Stored { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
             state.host.stored.insert(key(snapshot), whole);
-            Ok(contents)
+            Ok(Taken { contents, location: location.to_owned() })
         };
         let half = |state: &mut State| {
-            let half = Stored { snapshot: snapshot.clone(), contents: None };
+            let half = Stored { snapshot: snapshot.clone(), contents: None, at: None };
             state.host.stored.entry(key(snapshot)).or_insert(half);
         };
         self.effect("store a snapshot of", &snapshot.instance, apply, half).await
@@ -80,10 +89,13 @@ impl Backups for SimBackups {
 
     async fn stored(&self, instance: &InstanceId, _bucket: Option<&str>) -> Result<Vec<Snapshot>, BackupError> {
         let apply = |state: &mut State| {
-            let of_it = state.host.stored.iter().filter(|((id, _), _)| id == instance);
+            let location = state.configured()?;
+            let of_it =
+                state.host.stored.iter().filter(|((id, _), stored)| id == instance && stored.at == Some(location));
             let whole = of_it.filter_map(|(_, stored)| {
                 let mut snapshot = stored.snapshot.clone();
                 snapshot.succeed(stored.contents.clone()?, time_of(state.now));
+                snapshot.location = Some(location.to_owned());
                 Some(snapshot)
             });
             Ok(whole.collect())
@@ -91,8 +103,23 @@ impl Backups for SimBackups {
         self.effect("list the stored snapshots of", instance, apply, |_| {}).await
     }
 
+    async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<Finding>, BackupError> {
+        let Some(first) = snapshots.first() else { return Ok(Vec::new()) };
+        let apply = |state: &mut State| {
+            let finding = |snapshot: &Snapshot| match (state.flaw, &snapshot.location) {
+                (Flaw::AbsenceIsDamage | Flaw::TrustsSnapshotRecords, Some(recorded)) => Finding::At(recorded.clone()),
+                _ => state.find(snapshot),
+            };
+            Ok(snapshots.iter().map(finding).collect())
+        };
+        self.effect("look for the snapshots of", &first.instance, apply, |_| {}).await
+    }
+
     async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
         let apply = |state: &mut State| {
+            if snapshot.location.as_deref().is_some_and(|location| state.host.storage.unreadable.contains(location)) {
+                return Err(unavailable());
+            }
             state.check_removal(snapshot);
             state.host.stored.remove(&key(snapshot));
             Ok(())
@@ -100,7 +127,12 @@ impl Backups for SimBackups {
         self.effect("remove a snapshot of", &snapshot.instance, apply, |_| {}).await
     }
 
-    async fn collect_orphans(&self, instance: &InstanceId, _bucket: Option<&str>) -> Result<(), BackupError> {
+    async fn collect_orphans(
+        &self,
+        instance: &InstanceId,
+        _bucket: Option<&str>,
+        _: &BTreeSet<String>,
+    ) -> Result<(), BackupError> {
         let apply = |state: &mut State| {
             state.host.stored.retain(|(id, _), stored| id != instance || stored.contents.is_some());
             Ok(())
@@ -128,9 +160,12 @@ impl Backups for SimBackups {
         _: &dyn cetcd_runtime::Software,
     ) -> Result<RestoreTestReport, BackupError> {
         let apply = |state: &mut State| {
-            let whole = state.host.stored.get(&key(snapshot)).is_some_and(|stored| stored.contents.is_some());
-            let message = if whole { String::new() } else { "it is not there".to_owned() };
-            Ok(RestoreTestReport { at: time_of(state.now), passed: whole, message, millis: 1 })
+            let message = match state.read(snapshot) {
+                Ok(_) => String::new(),
+                Err(error) if error.cause == Cause::Missing && state.flaw == Flaw::AbsenceIsDamage => error.reason,
+                Err(error) => return Err(error),
+            };
+            Ok(RestoreTestReport { at: time_of(state.now), passed: message.is_empty(), message, millis: 1 })
         };
         self.effect("prove a snapshot of", &snapshot.instance, apply, |_| {}).await
     }
@@ -143,14 +178,42 @@ pub(super) fn fetched_for(state: &State, file: &Path) -> Result<Contents, cetcd_
 }
 
 impl State {
+    /// The location that new snapshots go to, if it responds.
+    fn configured(&self) -> Result<&'static str, BackupError> {
+        let location = self.host.storage.configured;
+        if self.host.storage.unreadable.contains(location) { Err(unavailable()) } else { Ok(location) }
+    }
+
+    /// Looks in the recorded location, the configured one and all others, and lets the real code decide.
+    fn find(&self, snapshot: &Snapshot) -> Finding {
+        let storage = &self.host.storage;
+        let stored = self.host.stored.get(&key(snapshot)).filter(|stored| stored.contents.is_some());
+        let sighting = |location: &str| match stored.and_then(|stored| stored.at) {
+            _ if storage.unreadable.contains(location) => Sighting::Unknown("access denied".to_owned()),
+            Some(at) if at == location => Sighting::Complete,
+            None if stored.is_some() && location == storage.configured => Sighting::NoManifest,
+            _ => Sighting::Absent,
+        };
+        let all = snapshot.location.as_deref().into_iter().chain([storage.configured]).chain(LOCATIONS);
+        let sightings: Vec<_> = all.map(|location| (location.to_owned(), sighting(location))).collect();
+        find(snapshot, storage.configured, &sightings)
+    }
+
+    fn read(&self, snapshot: &Snapshot) -> Result<Contents, BackupError> {
+        let contents = self.host.stored.get(&key(snapshot)).and_then(|stored| stored.contents.clone());
+        match (self.find(snapshot), contents) {
+            (Finding::At(_), Some(contents)) => Ok(contents),
+            (Finding::Unusable(TroubleKind::Unreadable, _), _) => Err(unavailable()),
+            _ => Err(BackupError { reason: "it is not there".to_owned(), cause: Cause::Missing }),
+        }
+    }
+
     /// What a restore makes data of: its copy, which stays when the stored one goes.
     fn copy_to_machine(&mut self, snapshot: &Snapshot, restore: &str) -> Result<Contents, BackupError> {
         if let Some(copy) = self.host.fetched.get(restore) {
             return Ok(copy.clone());
         }
-        let missing = || BackupError { reason: "it is not there".to_owned(), cause: Cause::Missing };
-        let stored = self.host.stored.get(&key(snapshot)).and_then(|stored| stored.contents.clone());
-        let copy = stored.ok_or_else(missing)?;
+        let copy = self.read(snapshot)?;
         self.host.fetched.insert(restore.to_owned(), copy.clone());
         Ok(copy)
     }

@@ -11,5 +11,6 @@ mod restore_tests;
 mod restores;
 mod scenarios;
 mod services;
+mod storage;
 mod support;
 mod watched;

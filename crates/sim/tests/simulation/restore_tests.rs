@@ -1,6 +1,7 @@
 //! A restore test is the last thing that an instance's controller does: what a request asks for meanwhile is not kept waiting.
 
 use std::{
+    collections::BTreeSet,
     future::pending,
     path::{Path, PathBuf},
     sync::Arc,
@@ -9,11 +10,11 @@ use std::{
 use async_trait::async_trait;
 use cetcd_controller::{
     Controller, Metrics, Options, Reconciled, Reconciler, World,
-    backups::{BackupController, BackupError, Backups, Source},
+    backups::{BackupController, BackupError, Backups, Source, Taken},
 };
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{Contents, RestoreFindings, RestoreTest, RestoreTestReport, Snapshot, SnapshotState},
+    backup::{Finding, RestoreFindings, RestoreTest, RestoreTestReport, Snapshot, SnapshotState},
     instance::Security,
 };
 use cetcd_runtime::{Error, Software};
@@ -37,8 +38,12 @@ struct Endless {
 
 #[async_trait]
 impl Backups for Endless {
-    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError> {
+    async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Taken, BackupError> {
         self.of.take(snapshot, from).await
+    }
+
+    async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<Finding>, BackupError> {
+        self.of.locate(snapshots).await
     }
 
     async fn stored(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, BackupError> {
@@ -49,8 +54,13 @@ impl Backups for Endless {
         self.of.remove(snapshot).await
     }
 
-    async fn collect_orphans(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<(), BackupError> {
-        self.of.collect_orphans(instance, bucket).await
+    async fn collect_orphans(
+        &self,
+        instance: &InstanceId,
+        bucket: Option<&str>,
+        recorded: &BTreeSet<String>,
+    ) -> Result<(), BackupError> {
+        self.of.collect_orphans(instance, bucket, recorded).await
     }
 
     async fn forget(&self, instance: &InstanceId) -> Result<(), BackupError> {

@@ -2,7 +2,7 @@
 
 use cetcd_core::{
     Instance, Status, Task,
-    backup::{Policy, Snapshot},
+    backup::{Policy, Snapshot, StorageHealth},
     event::Event,
     prometheus::{Prometheus, PrometheusStatus},
     usage::UsageRecord,
@@ -41,6 +41,8 @@ macro_rules! compiled_here {
 }
 
 compiled_here!(Event, Instance, Policy, Prometheus, PrometheusStatus, Snapshot, Status, Task, UsageRecord, u64);
+
+impl Decode for StorageHealth {}
 
 /// Reads a record from its stored form.
 pub fn decode<T: Decode>(entry: &Entry) -> Result<Record<T>> {

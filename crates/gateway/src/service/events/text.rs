@@ -101,6 +101,8 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
         EventKind::BackupTaken => ("The snapshot {} is stored.", "快照 {} 已保存。"),
         EventKind::BackupFailed => ("The snapshot {} could not be taken.", "快照 {} 创建失败。"),
         EventKind::BackupKept => ("The snapshot {} could not be removed.", "快照 {} 删除失败。"),
+        EventKind::BackupMissing => ("The snapshot {} is missing from the storage.", "存储中找不到快照 {}。"),
+        EventKind::BackupFound => ("The snapshot {} was found again.", "已重新找到快照 {}。"),
         EventKind::BackupRemoved => ("The snapshot {} was removed.", "快照 {} 已删除。"),
         EventKind::DrillPassed => ("The snapshot {} passed its restore test.", "快照 {} 已通过恢复验证。"),
         EventKind::DrillFailed => ("The snapshot {} does not restore.", "快照 {} 未通过恢复验证。"),

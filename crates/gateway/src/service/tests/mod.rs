@@ -146,6 +146,7 @@ impl Bench {
             streams: EventStreams::new(Arc::clone(&view), CancellationToken::new()),
             storage: Arc::new(Vec::new()),
             transfers: Arc::new(move |what| moving.lock().unwrap().get(what).copied()),
+            locate: Arc::new(|_| Box::pin(async { cetcd_core::backup::Finding::At("file:///backups".to_owned()) })),
             key_access: KeyAccess::Write,
             audit: None,
             alertmanager: None,

@@ -1,0 +1,77 @@
+//! Classifies a storage service's errors by HTTP status and error code. Free text, which includes object names and request
+//! IDs, never decides.
+
+use http::StatusCode;
+use opendal::ErrorKind;
+
+use crate::Error;
+
+/// How many characters of a service's message are shown.
+const SHOWN: usize = 300;
+
+const FULL: [&str; 5] =
+    ["InsufficientStorage", "QuotaExceeded", "StorageFull", "XMinioAdminBucketQuotaExceeded", "XMinioStorageFull"];
+const TEMPORARY: [&str; 6] =
+    ["InternalError", "OperationAborted", "RequestTimeout", "ServiceUnavailable", "SlowDown", "TooManyRequests"];
+
+/// An error response.
+#[derive(Debug, Default)]
+pub(super) struct Response {
+    pub status: Option<StatusCode>,
+    pub code: String,
+    pub message: String,
+}
+
+impl Response {
+    /// opendal exposes the status and the code only in the text of its errors. The tests against MinIO cover this format.
+    fn of(error: &opendal::Error) -> Self {
+        let text = error.to_string();
+        let context = text.split(" => ").next().unwrap_or_default();
+        let status = context.split_once("response: Parts { status: ").and_then(|(_, rest)| rest.get(..3)?.parse().ok());
+        let fields =
+            ["S3Error { code: \"", "CosError { code: \""].iter().find_map(|start| error.message().strip_prefix(start));
+        match fields.and_then(|fields| fields.split_once("\", message: \"")) {
+            Some((code, rest)) => {
+                let message = rest.split("\", ").next().unwrap_or_default();
+                Self { status, code: code.to_owned(), message: message.to_owned() }
+            }
+            None => Self { status, code: String::new(), message: error.message().to_owned() },
+        }
+    }
+
+    pub fn into_error(self, doing: &str) -> Error {
+        let status = self.status.map(|status| format!("HTTP {}", status.as_u16()));
+        let parts = [status.as_deref().unwrap_or_default(), &self.code, self.message.trim()];
+        let parts: Vec<&str> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+        let (doing, reason) = (doing.to_owned(), parts.join(": ").chars().take(SHOWN).collect::<String>());
+        match (self.status.map(|status| status.as_u16()), self.code.as_str()) {
+            (status, code) if status == Some(507) || FULL.contains(&code) => Error::Full { doing, reason },
+            (_, "RequestTimeTooSkewed") => Error::Unavailable {
+                doing,
+                reason: format!("{reason}; check the clocks of this machine and the storage"),
+            },
+            (_, code) if TEMPORARY.contains(&code) => Error::Unavailable { doing, reason },
+            (None | Some(408 | 429 | 499 | 500 | 502..), _) => Error::Unavailable { doing, reason },
+            _ => Error::Refused { doing, reason },
+        }
+    }
+}
+
+/// Whether the service reported that the object does not exist. A missing bucket is a configuration error instead.
+pub(super) fn is_not_found(error: &opendal::Error) -> bool {
+    error.kind() == ErrorKind::NotFound && Response::of(error).code != "NoSuchBucket"
+}
+
+pub(super) fn classify(doing: &str, error: &opendal::Error) -> Error {
+    let mut response = Response::of(error);
+    if response.status.is_some() {
+        return response.into_error(doing);
+    }
+    if response.message.is_empty() {
+        response.message = error.kind().to_string();
+    }
+    match error.kind() {
+        ErrorKind::Unexpected | ErrorKind::RateLimited => response.into_error(doing),
+        _ => Error::Refused { doing: doing.to_owned(), reason: response.message },
+    }
+}

@@ -1,0 +1,201 @@
+//! Unfinished multipart uploads. They take space until they are aborted, and opendal cannot list them.
+
+use std::{sync::LazyLock, time::Duration};
+
+use http::{Method, Request, StatusCode};
+use jiff::Timestamp;
+use opendal::{Buffer, HttpTransporter, Operator};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+use reqsign_aws_v4 as aws;
+use reqsign_core::{Context, OsEnv, Signer};
+use reqsign_file_read_tokio::TokioFileRead;
+use reqsign_tencent_cos as cos;
+use serde::Deserialize;
+use tokio::sync::watch;
+
+use super::{
+    Credentials,
+    classify::{Response, classify},
+};
+use crate::{Error, Result, location::Bucket};
+
+/// The limit for one request.
+const LIMIT: Duration = Duration::from_secs(15);
+/// The most pages of uploads that one sweep reads.
+const MOST_PAGES: usize = 100;
+const QUERY: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+const PATH: &AsciiSet = &QUERY.remove(b'/');
+
+/// Each abort that runs in the background holds a receiver.
+static ABORTS: LazyLock<watch::Sender<()>> = LazyLock::new(|| watch::Sender::new(()));
+
+/// Runs the abort of a dropped upload in the background.
+pub(super) fn spawn_abort(abort: impl Future<Output = ()> + Send + 'static) {
+    let Ok(runtime) = tokio::runtime::Handle::try_current() else { return };
+    let running = ABORTS.subscribe();
+    runtime.spawn(async move {
+        abort.await;
+        drop(running);
+    });
+}
+
+/// Waits up to five seconds for dropped uploads to be aborted. Call it before the process exits.
+pub async fn wait_for_aborts() {
+    if tokio::time::timeout(Duration::from_secs(5), ABORTS.closed()).await.is_err() {
+        tracing::warn!("an unfinished upload could not be aborted in time; it is swept later");
+    }
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Signing {
+    S3(Signer<aws::Credential>),
+    Cos(Signer<cos::Credential>),
+}
+
+impl Signing {
+    /// Takes credentials from the same sources as the bucket's operator.
+    pub fn s3(bucket: &Bucket, region: &str, credentials: Option<&Credentials>, http: &HttpTransporter) -> Self {
+        let context = Context::new().with_file_read(TokioFileRead).with_env(OsEnv).with_http_send(http.clone());
+        let signer = aws::RequestSigner::new("s3", region);
+        let Some(credentials) = credentials else {
+            let ambient = aws::DefaultCredentialProvider::builder();
+            let ambient = if bucket.endpoint.is_some() { ambient.no_imds() } else { ambient };
+            return Self::S3(Signer::new(context, ambient.build(), signer));
+        };
+        let mut given = aws::StaticCredentialProvider::new(&credentials.access_key_id, &credentials.secret_access_key);
+        if let Some(token) = &credentials.session_token {
+            given = given.with_session_token(token);
+        }
+        Self::S3(Signer::new(context, given, signer))
+    }
+
+    pub fn cos(credentials: &Credentials) -> Self {
+        let (id, secret) = (&credentials.access_key_id, &credentials.secret_access_key);
+        let given = match &credentials.session_token {
+            Some(token) => cos::StaticCredentialProvider::with_security_token(id, secret, token),
+            None => cos::StaticCredentialProvider::new(id, secret),
+        };
+        Self::Cos(Signer::new(Context::new(), given, cos::RequestSigner::new()))
+    }
+}
+
+/// Lists and aborts the multipart uploads under one location's prefix.
+#[derive(Debug, Clone)]
+pub(super) struct Uploads {
+    pub operator: Operator,
+    pub http: HttpTransporter,
+    pub signing: Signing,
+    /// The location's prefix, without a slash at either end.
+    pub root: String,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct Page {
+    is_truncated: bool,
+    next_key_marker: String,
+    next_upload_id_marker: String,
+    upload: Vec<Upload>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "PascalCase")]
+struct Upload {
+    key: String,
+    #[serde(rename = "UploadId")]
+    id: String,
+    initiated: Option<String>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default, rename_all = "PascalCase")]
+struct ErrorBody {
+    code: String,
+    message: String,
+}
+
+impl Uploads {
+    /// See [`ObjectStore::sweep`](super::ObjectStore::sweep).
+    pub async fn sweep(&self, prefix: &str, before: Timestamp) -> Result<usize> {
+        let doing = format!("abort unfinished uploads of {prefix}");
+        let root: Vec<&str> = self.root.split('/').filter(|part| !part.is_empty()).collect();
+        let wanted = [root.as_slice(), &[prefix]].concat().join("/");
+        let bucket = self.bucket_url(root.len(), &doing).await?;
+        let is_folder = prefix.ends_with('/');
+        let mut uploads = self.list(&bucket, &wanted, &doing).await?;
+        if uploads.is_empty() && is_folder {
+            // MinIO takes a prefix for a full name. Without one it lists the bucket, if the credentials allow that.
+            uploads = self.list(&bucket, "", &doing).await.unwrap_or_default();
+        }
+        let mut aborted = 0;
+        for Upload { key, id, initiated } in uploads {
+            let is_ours = if is_folder { key.starts_with(&wanted) } else { key == wanted };
+            let started = initiated.and_then(|time| time.parse::<Timestamp>().ok());
+            if is_ours && started.map_or(before == Timestamp::MAX, |started| started < before) {
+                let (key, id) = (utf8_percent_encode(&key, PATH), utf8_percent_encode(&id, QUERY));
+                self.send(Method::DELETE, &format!("{bucket}/{key}?uploadId={id}"), &doing).await?;
+                aborted += 1;
+            }
+        }
+        Ok(aborted)
+    }
+
+    /// The bucket's URL, cut from a presigned URL so that it follows opendal's rules for endpoints and addressing styles.
+    async fn bucket_url(&self, root_segments: usize, doing: &str) -> Result<String> {
+        let presigned = self.operator.presign_stat("x", LIMIT).await.map_err(|error| classify(doing, &error))?;
+        let url = presigned.uri().to_string();
+        let object = url.split('?').next().unwrap_or_default();
+        Ok(object.rsplitn(root_segments + 2, '/').last().unwrap_or_default().to_owned())
+    }
+
+    async fn list(&self, bucket: &str, prefix: &str, doing: &str) -> Result<Vec<Upload>> {
+        let (mut uploads, mut page) = (Vec::new(), Page::default());
+        for _ in 0..MOST_PAGES {
+            let parameters = [
+                ("prefix", prefix),
+                ("key-marker", &page.next_key_marker),
+                ("upload-id-marker", &page.next_upload_id_marker),
+            ];
+            let given = parameters.into_iter().filter(|(_, value)| !value.is_empty());
+            let query: Vec<String> =
+                given.map(|(name, value)| format!("&{name}={}", utf8_percent_encode(value, QUERY))).collect();
+            let url = format!("{bucket}/?uploads={}", query.concat());
+            let Some(body) = self.send(Method::GET, &url, doing).await? else { break };
+            page = quick_xml::de::from_reader(body.as_slice()).map_err(|error| unavailable(doing, &error))?;
+            uploads.append(&mut page.upload);
+            if !page.is_truncated {
+                break;
+            }
+        }
+        Ok(uploads)
+    }
+
+    /// Returns the response body, or `None` if there is no such upload.
+    async fn send(&self, method: Method, url: &str, doing: &str) -> Result<Option<Vec<u8>>> {
+        let request =
+            Request::builder().method(method).uri(url).body(()).map_err(|error| unavailable(doing, &error))?;
+        let (mut parts, ()) = request.into_parts();
+        let sent = tokio::time::timeout(LIMIT, async {
+            let signed = match &self.signing {
+                Signing::S3(signer) => signer.sign(&mut parts, None).await,
+                Signing::Cos(signer) => signer.sign(&mut parts, None).await,
+            };
+            signed.map_err(|error| unavailable(doing, &error))?;
+            self.http.send(Request::from_parts(parts, Buffer::new())).await.map_err(|error| classify(doing, &error))
+        });
+        let response = sent.await.map_err(|error| unavailable(doing, &error))??;
+        let (status, body) = (response.status(), response.into_body().to_vec());
+        if status.is_success() {
+            return Ok(Some(body));
+        }
+        if status == StatusCode::NOT_FOUND {
+            return Ok(None);
+        }
+        let ErrorBody { code, message } = quick_xml::de::from_reader(body.as_slice()).unwrap_or_default();
+        Err(Response { status: Some(status), code, message }.into_error(doing))
+    }
+}
+
+fn unavailable(doing: &str, error: &dyn std::fmt::Display) -> Error {
+    Error::Unavailable { doing: doing.to_owned(), reason: error.to_string() }
+}

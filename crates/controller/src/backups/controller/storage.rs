@@ -1,0 +1,114 @@
+//! Keeps an instance's snapshot records in line with the storage.
+
+use std::collections::BTreeSet;
+
+use cetcd_core::{
+    Instance,
+    backup::{Snapshot, TroubleKind},
+    event::{Event, EventKind, Level},
+};
+use cetcd_store::{Compare, Txn, records};
+use jiff::{SignedDuration, Timestamp};
+
+use super::{BackupController, Records};
+use crate::{Error, Result};
+
+const SEARCH_EVERY: SignedDuration = SignedDuration::from_hours(24);
+/// The pause after a search that failed.
+const SEARCH_AGAIN: SignedDuration = SignedDuration::from_mins(1);
+
+impl BackupController {
+    /// Looks for every stored snapshot and records where it is, or why it cannot be used. Returns whether that changes what
+    /// the planner sees.
+    pub(super) async fn check(&mut self, seen: &Records) -> Result<bool> {
+        let stored: Vec<_> = seen.snapshots.iter().filter(|record| record.value.is_stored()).collect();
+        let snapshots: Vec<Snapshot> = stored.iter().map(|record| record.value.clone()).collect();
+        let findings = if stored.is_empty() { Vec::new() } else { self.world.backups.locate(&snapshots).await? };
+        let (now, mut changed, mut reported) = (self.now(), false, BTreeSet::new());
+        for (record, finding) in stored.into_iter().zip(findings) {
+            let (before, mut after) = (&record.value, record.value.clone());
+            after.note(finding, now);
+            if after == *before {
+                continue;
+            }
+            changed |= after.trouble.is_none() || trouble_kind(&after) != trouble_kind(before);
+            let txn = Txn::new()
+                .when(Compare::mod_revision(records::snapshot_key(&self.id, &after.name), record.revision))
+                .then(records::put_snapshot(&after));
+            // One event of each kind is enough: a moved bucket would otherwise push all other events out of the ring.
+            if after.is_missing() != before.is_missing() && reported.insert(after.is_missing()) {
+                self.written(txn, &after.name, self.report(&after, now)).await?;
+            } else {
+                self.settled(txn, &after.name).await?;
+            }
+        }
+        self.checked_at = Some(now);
+        Ok(changed)
+    }
+
+    fn report(&self, snapshot: &Snapshot, now: Timestamp) -> Event {
+        let Some(trouble) = &snapshot.trouble else {
+            tracing::info!(instance = %self.id, snapshot = snapshot.name, "a missing snapshot was found again");
+            return Event::new(EventKind::BackupFound, now);
+        };
+        tracing::warn!(instance = %self.id, snapshot = snapshot.name, reason = trouble.reason, "a snapshot is missing");
+        Event::new(EventKind::BackupMissing, now).level(Level::Warning).reason(trouble.reason.as_str())
+    }
+
+    /// At the start and then daily, records the snapshots that are stored without a record and removes the leftovers of
+    /// interrupted attempts. Returns whether anything was recorded.
+    pub(super) async fn search_if_due(&mut self, seen: &Records, now: Timestamp) -> Result<bool> {
+        let instance = seen.instance.as_ref().filter(|instance| !instance.value.spec.deleting);
+        let Some(instance) = instance.filter(|_| self.search_at <= now) else { return Ok(false) };
+        let of_policies = seen.policies.iter().map(|policy| policy.value.settings.cos_bucket_name.clone());
+        let of_snapshots = seen.snapshots.iter().map(|snapshot| snapshot.value.bucket.clone());
+        let buckets: BTreeSet<Option<String>> = [None].into_iter().chain(of_policies).chain(of_snapshots).collect();
+        let (mut found, mut pause) = (false, SEARCH_EVERY);
+        for bucket in &buckets {
+            match self.search(&instance.value, seen, bucket.as_deref(), &mut found).await {
+                Ok(()) => {}
+                // A bucket that is down must not keep snapshots from going to another.
+                Err(Error::Backup(error)) => {
+                    tracing::warn!(instance = %self.id, %error, "cannot search the backup storage; it will be retried");
+                    pause = SEARCH_AGAIN;
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        self.search_at = self.now().saturating_add(pause).unwrap_or(Timestamp::MAX);
+        Ok(found)
+    }
+
+    async fn search(&self, instance: &Instance, seen: &Records, bucket: Option<&str>, found: &mut bool) -> Result<()> {
+        let recorded: BTreeSet<String> = seen.snapshots.iter().map(|record| record.value.object.clone()).collect();
+        let stored = self.world.backups.stored(&self.id, bucket).await?;
+        for snapshot in stored.into_iter().filter(|snapshot| !recorded.contains(&snapshot.object)) {
+            *found |= self.recover(instance, snapshot).await?;
+        }
+        // While snapshots are missing the bucket may be half copied, and data without a manifest may be a good backup.
+        if seen.snapshots.iter().all(|record| record.value.trouble.is_none()) {
+            let _slot = self.world.slots.snapshot(&self.id).await;
+            self.world.backups.collect_orphans(&self.id, bucket, &recorded).await?;
+        }
+        Ok(())
+    }
+
+    /// Records a stored snapshot, unless its name is taken.
+    async fn recover(&self, instance: &Instance, mut snapshot: Snapshot) -> Result<bool> {
+        snapshot.account.clone_from(&instance.account);
+        snapshot.region.clone_from(&instance.region);
+        let txn = Txn::new()
+            .when(Compare::present(records::instance_key(&self.id)))
+            .when(Compare::absent(records::snapshot_key(&self.id, &snapshot.name)))
+            .then(records::put_snapshot(&snapshot));
+        let recorded = self.world.store.txn(txn).await?.succeeded;
+        if recorded {
+            tracing::info!(instance = %self.id, snapshot = snapshot.name, "found a stored snapshot without a record");
+        }
+        Ok(recorded)
+    }
+}
+
+fn trouble_kind(snapshot: &Snapshot) -> Option<TroubleKind> {
+    snapshot.trouble.as_ref().map(|trouble| trouble.kind)
+}

@@ -1,0 +1,92 @@
+//! Probes the buckets that new backups go to, and records which of them fail.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use cetcd_core::{
+    Clock,
+    backup::{StorageFailure, StorageHealth, buckets_in_use},
+};
+use cetcd_store::{
+    Store, Txn,
+    records::{self, BACKUP_STORAGE},
+    view::View,
+};
+use futures::StreamExt;
+use tokio::sync::oneshot;
+
+use super::StoredBackups;
+
+/// How often the buckets in use are looked up. A new bucket and a failing one are probed this often.
+const TICK: Duration = Duration::from_secs(5);
+/// Working buckets are probed after this many ticks, or at the first tick after a backup request failed.
+const TICKS_BETWEEN_PROBES: u32 = 12;
+const PROBES_AT_ONCE: usize = 8;
+
+/// The leader's storage probe.
+#[derive(Clone)]
+pub struct StorageProbe {
+    /// The storage.
+    pub backups: Arc<StoredBackups>,
+    /// Where the result is recorded.
+    pub store: Arc<dyn Store>,
+    /// Shows the buckets in use and the last result.
+    pub view: Arc<View>,
+    /// Dates failures.
+    pub clock: Arc<dyn Clock>,
+}
+
+impl StorageProbe {
+    /// Runs until dropped. `probed` is sent once the first result is visible.
+    pub async fn run(self, probed: oneshot::Sender<()>) {
+        let (mut probed, mut working) = (Some(probed), BTreeSet::new());
+        for tick in 0.. {
+            if self.backups.take_suspicion() || tick % TICKS_BETWEEN_PROBES == 0 {
+                working.clear();
+            }
+            self.probe(&mut working).await;
+            if let Some(probed) = probed.take() {
+                // The receiver may have timed out.
+                let _ = probed.send(());
+                if let Err(error) = self.backups.forget_unused_locations().await {
+                    tracing::warn!(%error, "cannot drop unused backup locations");
+                }
+            }
+            tokio::time::sleep(TICK).await;
+        }
+    }
+
+    /// Probes the buckets in use that are not known to be `working`.
+    async fn probe(&self, working: &mut BTreeSet<Option<String>>) {
+        let mut buckets = BTreeSet::from([None]);
+        for instance in self.view.instances_where(|instance| !instance.spec.deleting) {
+            buckets.extend(buckets_in_use(&instance, &self.view.policies_of(&instance.id)));
+        }
+        let due: Vec<Option<String>> = buckets.difference(working).cloned().collect();
+        let probes = futures::stream::iter(due)
+            .map(|bucket| async move { (self.backups.probe(bucket.as_deref()).await, bucket) });
+        let results: Vec<_> = probes.buffered(PROBES_AT_ONCE).collect().await;
+
+        let (known, mut health) = (self.view.backup_storage(), StorageHealth::default());
+        for (result, bucket) in results {
+            let before = known.failure(bucket.as_deref());
+            let Err(failure) = result else {
+                if before.is_some() {
+                    tracing::info!(bucket, "the backup storage works again");
+                }
+                working.insert(bucket);
+                continue;
+            };
+            if before.is_none() {
+                tracing::error!(reason = failure.reason, "the backup storage probe failed");
+            }
+            let since = before.map_or_else(|| self.clock.now(), |before| before.since);
+            health.failures.push(StorageFailure { since, ..failure });
+        }
+        if health != *known {
+            match self.store.txn(Txn::new().put(BACKUP_STORAGE, records::encode(&health))).await {
+                Ok(outcome) => self.view.wait_for(outcome.revision).await,
+                Err(error) => tracing::warn!(%error, "cannot record the result of the storage probe"),
+            }
+        }
+    }
+}

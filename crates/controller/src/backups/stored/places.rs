@@ -1,0 +1,281 @@
+//! The locations that backups are in: the configured one, and the earlier ones with their credentials.
+
+use std::{
+    path::PathBuf,
+    sync::{Arc, PoisonError, atomic::Ordering},
+};
+
+use cetcd_backup::{
+    Location, ObjectStore, Repository,
+    store::{self, Credentials},
+};
+use cetcd_core::backup::{Snapshot, StorageFailure};
+use cetcd_store::{
+    Compare, Txn,
+    records::{self, BACKUP_LOCATIONS, SNAPSHOTS},
+};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::StoredBackups;
+use crate::backups::{BackupError, Cause};
+
+/// Stands for the data directory in a recorded location. A moved or copied data directory then uses its own backups.
+const DATA_DIR: &str = "$DATA_DIR/";
+/// How often a write of the known locations is retried after a conflict.
+const ATTEMPTS: usize = 8;
+
+/// An opened location.
+#[derive(Clone)]
+pub(super) struct Place {
+    /// The location as snapshot records name it.
+    pub name: String,
+    pub objects: Arc<dyn ObjectStore>,
+    pub repository: Repository,
+}
+
+/// A value of `backup.url` that worked, with the credentials that it worked with.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Known {
+    pub location: Location,
+    pub credentials: Option<Credentials>,
+}
+
+/// The stored form of [`Known`]. The whole list is sealed.
+#[derive(Serialize, Deserialize)]
+struct Entry {
+    url: String,
+    /// The access key ID, the secret and the session token.
+    credentials: Option<(String, String, Option<String>)>,
+}
+
+impl StoredBackups {
+    /// Opens a location. Every [`ObjectStore`] that backups use is opened here.
+    pub(super) fn open(&self, location: &Location, credentials: Option<&Credentials>) -> Result<Place, BackupError> {
+        let wanted = Known { location: location.clone(), credentials: credentials.cloned() };
+        let mut opened = self.opened.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some((_, place)) = opened.iter().find(|(known, _)| *known == wanted) {
+            return Ok(place.clone());
+        }
+        let objects = store::open_with(location, credentials)?;
+        let (clock, entropy) = (Arc::clone(&self.dependencies.clock), Arc::clone(&self.dependencies.entropy));
+        let repository = Repository::new(Arc::clone(&objects), clock, entropy);
+        let place = Place { name: self.name_of(location), repository, objects };
+        opened.push((wanted, place.clone()));
+        Ok(place)
+    }
+
+    /// Where new backups for `bucket` go.
+    pub(super) fn place(&self, bucket: Option<&str>) -> Result<Place, BackupError> {
+        self.open(&in_bucket(&self.dependencies.location, bucket)?, self.dependencies.credentials.as_ref())
+    }
+
+    /// The name of the location that new backups for `bucket` go to.
+    pub fn configured(&self, bucket: Option<&str>) -> Result<String, BackupError> {
+        Ok(self.name_of(&in_bucket(&self.dependencies.location, bucket)?))
+    }
+
+    fn name_of(&self, location: &Location) -> String {
+        let data_dir = &self.dependencies.data_dir;
+        match (location, Location::in_data_dir(data_dir)) {
+            (Location::Folder(folder), Location::Folder(default)) if folder.starts_with(&default) => {
+                format!("{DATA_DIR}{}", folder.strip_prefix(data_dir).unwrap_or(folder).display())
+            }
+            _ => location.to_string(),
+        }
+    }
+
+    fn location_of(&self, name: &str) -> Result<Location, BackupError> {
+        match name.strip_prefix(DATA_DIR) {
+            Some(folder) => Ok(Location::Folder(self.dependencies.data_dir.join(PathBuf::from(folder)))),
+            None => Ok(Location::parse(name)?),
+        }
+    }
+
+    /// The locations to look for a snapshot in: the recorded one, the configured one, earlier ones, the default folder.
+    pub(super) fn candidates(&self, snapshot: &Snapshot, known: &[Known]) -> Vec<String> {
+        let default = Location::in_data_dir(&self.dependencies.data_dir);
+        let earlier = known.iter().map(|known| &known.location);
+        let mut names: Vec<String> = snapshot.location.iter().cloned().collect();
+        for base in [&self.dependencies.location].into_iter().chain(earlier).chain([&default]) {
+            let name = in_bucket(base, snapshot.bucket.as_deref()).map(|location| self.name_of(&location));
+            names.extend(name.ok().filter(|name| !names.contains(name)));
+        }
+        names
+    }
+
+    /// A location opened with each set of credentials that may fit, the most likely first. Credentials are sent only to the
+    /// storage service that they were configured for.
+    pub(super) fn ways_to(&self, name: &str, bucket: Option<&str>, known: &[Known]) -> Result<Vec<Place>, BackupError> {
+        // Stored credentials must not hide that the configured ones are wrong.
+        if self.configured(bucket).is_ok_and(|configured| configured == name) {
+            return Ok(vec![self.place(bucket)?]);
+        }
+        let location = self.location_of(name)?;
+        if matches!(location, Location::Folder(_)) {
+            return Ok(vec![self.open(&location, None)?]);
+        }
+        let current = self.current();
+        let own = known.iter().filter(|known| in_bucket(&known.location, bucket).is_ok_and(|own| own == location));
+        let related = [&current].into_iter().chain(known).filter(|known| known.location.is_same_service(&location));
+        let mut tried = Vec::new();
+        for Known { credentials, .. } in own.chain(related) {
+            if !tried.contains(&credentials) {
+                tried.push(credentials);
+            }
+        }
+        if tried.is_empty() {
+            let reason = "no credentials are known for it; pass them to `cetcd snapshot move --from`".to_owned();
+            return Err(BackupError { reason, cause: Cause::Denied });
+        }
+        tried.into_iter().map(|credentials| self.open(&location, credentials.as_ref())).collect()
+    }
+
+    fn current(&self) -> Known {
+        Known { location: self.dependencies.location.clone(), credentials: self.dependencies.credentials.clone() }
+    }
+
+    /// The locations that were used, the latest first, and the revision of that list.
+    pub(super) async fn known(&self) -> Result<(Vec<Known>, u64), BackupError> {
+        let Some(stored) = self.dependencies.store.get(BACKUP_LOCATIONS).await? else { return Ok((Vec::new(), 0)) };
+        let plain = self.dependencies.sealer.open(BACKUP_LOCATIONS, &stored.value)?;
+        // The parser's message may quote a secret.
+        let damaged = |_| BackupError { reason: format!("cannot parse {BACKUP_LOCATIONS}"), cause: Cause::Passing };
+        let entries: Vec<Entry> = serde_json::from_slice(&plain).map_err(damaged)?;
+        let known = |entry: Entry| {
+            let credentials = entry.credentials.map(|(access_key_id, secret, token)| Credentials {
+                access_key_id,
+                secret_access_key: secret.into(),
+                session_token: token.map(Into::into),
+            });
+            Ok(Known { location: Location::parse(&entry.url)?, credentials })
+        };
+        Ok((entries.into_iter().map(known).collect::<Result<_, BackupError>>()?, stored.mod_revision))
+    }
+
+    async fn change_known(&self, change: impl Fn(&mut Vec<Known>) + Send + Sync) -> Result<(), BackupError> {
+        for _ in 0..ATTEMPTS {
+            let (before, revision) = self.known().await?;
+            let mut after = before.clone();
+            change(&mut after);
+            if after == before {
+                return Ok(());
+            }
+            let entry = |known: Known| Entry {
+                url: known.location.to_string(),
+                credentials: known.credentials.map(|given| {
+                    let token = given.session_token.map(|token| token.to_string());
+                    (given.access_key_id, given.secret_access_key.to_string(), token)
+                }),
+            };
+            let plain = Zeroizing::new(records::encode(&after.into_iter().map(entry).collect::<Vec<_>>()));
+            let txn = Txn::new().when(Compare::mod_revision(BACKUP_LOCATIONS, revision)).then(records::put_secret(
+                &self.dependencies.sealer,
+                BACKUP_LOCATIONS,
+                &plain,
+            ));
+            if self.dependencies.store.txn(txn).await?.succeeded {
+                return Ok(());
+            }
+        }
+        Err(BackupError {
+            reason: "the list of backup locations keeps changing; try again".to_owned(),
+            cause: Cause::Passing,
+        })
+    }
+
+    async fn remember(&self, used: Known) -> Result<(), BackupError> {
+        // The default folder is always searched.
+        if used.location == Location::in_data_dir(&self.dependencies.data_dir) {
+            return Ok(());
+        }
+        let replace = |all: &mut Vec<Known>| {
+            if !all.contains(&used) {
+                all.retain(|known| known.location != used.location);
+                all.insert(0, used.clone());
+            }
+        };
+        self.change_known(replace).await
+    }
+
+    /// Keeps the configured location readable after `backup.url` changes. Call it only after the storage has accepted the
+    /// credentials, so that wrong ones never replace right ones.
+    pub async fn remember_configured(&self) -> Result<(), BackupError> {
+        self.remember(self.current()).await
+    }
+
+    /// Adds a location to look for snapshots in, after checking that it can be listed. Without `credentials`, those known
+    /// for the same storage service are used, or else the configured ones.
+    pub async fn add_location(&self, location: Location, credentials: Option<Credentials>) -> Result<(), BackupError> {
+        let (known, _) = self.known().await?;
+        let related = known.into_iter().filter(|known| known.location.is_same_service(&location));
+        let mut choices: Vec<Option<Credentials>> = match (&location, credentials) {
+            (Location::Folder(_), _) => vec![None],
+            (_, Some(given)) => vec![Some(given)],
+            (_, None) => [self.current()].into_iter().chain(related).map(|known| known.credentials).collect(),
+        };
+        while let Some(credentials) = choices.pop() {
+            match self.open(&location, credentials.as_ref())?.objects.list("probe/").await {
+                Ok(_) => return self.remember(Known { location, credentials }).await,
+                Err(error) if choices.is_empty() => return Err(error.into()),
+                Err(_) => {}
+            }
+        }
+        Ok(())
+    }
+
+    /// Drops the earlier locations that no snapshot is recorded in, with their credentials. Keeps all of them while any
+    /// snapshot has not been found.
+    pub(in crate::backups) async fn forget_unused_locations(&self) -> Result<(), BackupError> {
+        let (known, _) = self.known().await?;
+        let mut unused: Vec<Known> =
+            known.into_iter().filter(|known| known.location != self.dependencies.location).collect();
+        if unused.is_empty() {
+            return Ok(());
+        }
+        for entry in &self.dependencies.store.range(SNAPSHOTS).await?.entries {
+            let snapshot: Snapshot = records::decode(entry)?.value;
+            if snapshot.contents.is_some() && (snapshot.location.is_none() || snapshot.trouble.is_some()) {
+                return Ok(());
+            }
+            let name =
+                |known: &Known| in_bucket(&known.location, snapshot.bucket.as_deref()).ok().map(|at| self.name_of(&at));
+            unused.retain(|known| snapshot.location.is_none() || name(known) != snapshot.location);
+        }
+        self.change_known(|all| all.retain(|known| !unused.contains(known))).await
+    }
+
+    /// Lists, writes, reads and deletes a small object where new backups for `bucket` go. Changes nothing in the store.
+    pub async fn check_storage(&self, bucket: Option<&str>) -> Result<(), StorageFailure> {
+        let now = self.dependencies.clock.now();
+        let failure =
+            |reason, writable| StorageFailure { bucket: bucket.map(str::to_owned), since: now, reason, writable };
+        let place = self.place(bucket).map_err(|error| failure(error.reason, false))?;
+        let probed = store::probe(place.objects.as_ref(), &self.probe_token, now).await;
+        probed.map_err(|failed| failure(format!("{}: {}", place.name, failed.error), failed.writable))
+    }
+
+    /// The same, and remembers the configured location if it took the object.
+    pub(in crate::backups) async fn probe(&self, bucket: Option<&str>) -> Result<(), StorageFailure> {
+        let checked = self.check_storage(bucket).await;
+        if checked.as_ref().err().is_none_or(|failure| failure.writable)
+            && let Err(error) = self.remember_configured().await
+        {
+            tracing::warn!(%error, "cannot record the backup location");
+        }
+        checked
+    }
+
+    /// Whether a request to the storage has failed since the last call.
+    pub(in crate::backups) fn take_suspicion(&self) -> bool {
+        self.is_suspect.swap(false, Ordering::Relaxed)
+    }
+
+    pub(super) fn suspect(&self) {
+        self.is_suspect.store(true, Ordering::Relaxed);
+    }
+}
+
+fn in_bucket(location: &Location, bucket: Option<&str>) -> Result<Location, BackupError> {
+    Ok(bucket.map_or_else(|| Ok(location.clone()), |bucket| location.in_bucket(bucket))?)
+}
