@@ -88,7 +88,7 @@ def test_a_lost_quorum_is_told_and_that_it_is_back_whoever_was_away_meanwhile(ha
         told = next(body for body in receiver.bodies if body["commonLabels"]["condition"] == "Quorum")
         assert told["version"] == "4" and told["commonLabels"]["instance"] == instance, told
         assert told["commonLabels"]["severity"] == "critical" and told["commonLabels"]["alertname"] == "EtcdNoLeader"
-        assert "of 3 voters" in told["alerts"][0]["annotations"]["description"], told
+        assert "of 3 voting members" in told["alerts"][0]["annotations"]["description"], told
         until("and of the members", lambda: receiver.heard("MembersHealthy") == ["firing"], 60)
         # A restart in the middle repeats nothing; the end comes though serve was away when it was told of the beginning.
         server.stop()
@@ -110,7 +110,7 @@ def test_a_lost_quorum_is_told_and_that_it_is_back_whoever_was_away_meanwhile(ha
     # The same as events, which outlived the restart.
     raised = events(api, instance, type="ConditionRaised")
     assert {"error", "warning"} <= {event["Level"] for event in raised}, raised
-    assert any(event["Level"] == "error" and "of 3 voters" in event["Reason"] for event in raised), raised
+    assert any(event["Level"] == "error" and "of 3 voting members" in event["Reason"] for event in raised), raised
     until("that it is over is an event", lambda: events(api, instance, type="ConditionCleared"), 30)
     down = events(api, instance, type="MemberDown", member=f"{instance}-etcd-1")
     assert down and down[0]["Level"] == "warning", down
@@ -163,7 +163,7 @@ def test_a_backend_that_fills_is_told_more_urgently_with_each_step_until_it_has_
             heard += [("firing", severity)]
             until(f"{percent} % is told", lambda: told("QuotaLeft") == heard, 30)
             shown = health(api, instance)["QuotaLeft"]
-            assert not shown["Holds"] and f"{percent} %" in shown["Reason"] and "DiskSize" in shown["Advice"], shown
+            assert not shown["Holds"] and f"{percent}%" in shown["Reason"] and "--disk-size" in shown["Advice"], shown
             heard += [("resolved", severity)]
         assert told("SpaceLeft") == [], "it is not full"
         assert told("Fragmentation") == [], "all of it is in use"

@@ -89,7 +89,7 @@ def test_certificates_are_renewed_in_time_without_a_restart_and_without_a_refuse
     health = api.extension("DescribeEtcdHealth", {"InstanceId": instance})
     assert health["Healthy"], health
     age, = [condition for condition in health["Conditions"] if condition["Type"] == "CertificatesFresh"]
-    assert age["Holds"] and "ends first" in age["Reason"], age
+    assert age["Holds"] and "is the first to expire" in age["Reason"], age
 
 
 @pytest.mark.timeout(400)
@@ -158,7 +158,7 @@ def test_a_rotation_refuses_nobody_who_holds_the_former_or_the_new_credentials(o
     print(f"{old.count} connections with the former credentials, {new.count} with the new; failed by a restart: {old.refused[:3]}")
     writer.nothing_lost()
     health = api.extension("DescribeEtcdHealth", {"InstanceId": instance})
-    assert "the former credentials are valid until" in str(health["Conditions"])
+    assert "The old credentials remain valid until" in str(health["Conditions"])
     assert "EndOverlap" in str(refused("OperationDenied", lambda: api.extension("RotateEtcdCredentials", {"InstanceId": instance})))
 
     with SteadyWriter([etcd["Endpoint"]], fresh) as writer:

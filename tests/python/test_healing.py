@@ -91,9 +91,9 @@ def test_a_quorum_that_is_lost_for_good_is_gone_on_without_where_that_is_set(aut
     settled(server, instance, certificates, version, [1, 2, 3])
     reason = health(api, instance)["Quorum"]["Reason"]
     print(reason)
-    assert "without a quorum" in reason and "member 1 keeps everything up to revision" in reason
+    assert "forced recovery finished" in reason and "Member 1 has all data up to revision" in reason
     # The bound is true: the moment is at most a look and a half before the loss, and nothing from before it is lost.
-    bound = reason.split("acknowledged before ")[1].split(";")[0]
+    bound = reason.split("acknowledged before ")[1].split()[0]
     before = datetime.fromisoformat(bound.replace("Z", "+00:00")).timestamp()
     print(f"the bound is {wall - before:.1f} s before the loss; {kept(etcd['Endpoint'], certificates, writer, begun - (wall - before))} writes were from before it")
     assert before > wall - 10
@@ -111,7 +111,7 @@ def says_what_it_waits_for_in_both_languages(server, instance):
     quorum, = [condition for condition in chinese["Conditions"] if condition["Type"] == "Quorum"]
     assert not re.search("[a-z]{3,}", quorum["Reason"]), quorum
     got = cetcd(server, "get", instance)
-    assert english["Activity"]["Purpose"] in got and english["Activity"]["Reason"].split(";")[0] in got, got
+    assert english["Activity"]["Purpose"] in got and english["Activity"]["Reason"].split(". ")[0] in got, got
 
 
 
@@ -140,6 +140,7 @@ def test_a_lost_quorum_waits_for_a_person_who_can_ask_what_would_be_lost(own_ser
     assert shown["Survivors"][0]["LogIndex"] > 20 and described(api, instance)["Status"] == "abnormal"
     condition = health(api, instance)["Quorum"]
     assert "RecoverEtcdInstance" in condition["Advice"]
+    assert "the data directory is missing" in condition["Reason"] and ";" not in condition["Reason"], condition
     print(condition["Reason"])
     says_what_it_waits_for_in_both_languages(server, instance)
     # Longer than any grace: nothing happens by itself.

@@ -72,7 +72,7 @@ def test_a_voter_that_a_person_added_and_never_started_is_removed(patient_server
 
     until("it is added", added, 30, 0.5)
     until("it is told", lambda: "never" in health(api, instance)["MembersKnown"]["Reason"]
-          or "person added" in health(api, instance)["MembersKnown"]["Reason"], 20, 0.1)
+          or "was added manually" in health(api, instance)["MembersKnown"]["Reason"], 20, 0.1)
     until("it is removed", lambda: peers(version, etcd["Endpoint"], certificates) == before, 90, 0.5)
     until("nothing is wrong", lambda: health(api, instance)["MembersKnown"]["Holds"], 20, 0.2)
 

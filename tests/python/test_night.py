@@ -113,7 +113,7 @@ def night(server, version):
 def test_an_expired_lease(server, night):
     instance = night.begin("expired-lease", **PREPAID)
     end_lease(server, instance)
-    night.shows("LeaseRuns", ("needs renewing", "需要续费"), ("ended at 2026-01-01", "已于 2026-01-01"), f"cetcd renew {instance}")
+    night.shows("LeaseRuns", ("needs renewing", "需要续费"), ("expired at 2026-01-01", "已于 2026-01-01"), f"cetcd renew {instance}")
 
 
 def test_a_failed_backup(server, night):
@@ -137,7 +137,7 @@ def test_a_failed_backup(server, night):
 def test_a_failed_upgrade(server, night, version):
     instance, target = night.begin("failed-upgrade"), broken_patch(version)
     cetcd(server, "upgrade", instance, target, "--no-wait")
-    night.shows("UpgradeSucceeded", ("upgrade failed", "升级失败"), (f"does not serve with {target}", f"无法以 {target}"), f"cetcd logs {instance}")
+    night.shows("UpgradeSucceeded", ("upgrade failed", "升级失败"), (f"did not become healthy on {target}", f"无法以 {target}"), f"cetcd logs {instance}")
 
 
 def test_a_frozen_follower(server, night):
@@ -146,7 +146,7 @@ def test_a_frozen_follower(server, night):
     ordinal = follower.flag("name")[-1]
     follower.kill(signal.SIGSTOP)
     try:
-        night.shows("MembersHealthy", ("a member does not serve", "有成员未提供服务"), (f"member {ordinal} ", f"成员 {ordinal} "), f"cetcd logs {instance}")
+        night.shows("MembersHealthy", ("1 of 3 members is down", "3 个成员中有 1 个不可用"), (f"member {ordinal} ", f"成员 {ordinal} "), f"cetcd logs {instance}")
     finally:
         follower.kill(signal.SIGCONT)
 
@@ -157,7 +157,7 @@ def test_a_lost_quorum(server, night):
     for step in (lambda member: member.kill(signal.SIGSTOP), wipe, lambda member: member.kill(signal.SIGKILL)):
         for member in lost:
             step(member)
-    night.shows("Quorum", ("has no quorum", "失去法定人数"), ("of 3 voters serve", "3 个投票成员中"), f"cetcd recover {instance}")
+    night.shows("Quorum", ("has lost quorum", "失去法定人数"), ("of 3 voting members", "3 个投票成员中"), f"cetcd recover {instance}")
 
 
 def test_a_full_quota(night):
@@ -165,7 +165,7 @@ def test_a_full_quota(night):
     with Client(night.etcd["Endpoint"], night.certificates) as client, pytest.raises(grpc.RpcError, match="space exceeded"):
         for number in range(1000):
             client.put(str(number), "x" * 1_400_000, 30)
-    night.shows("SpaceLeft", ("quota is used up", "配额已用尽"), ("no key can be written", "无法写入"), f"cetcd settings {instance} --disk-size")
+    night.shows("SpaceLeft", ("quota is exhausted", "配额已用尽"), ("writes are rejected", "无法写入"), f"cetcd settings {instance} --disk-size")
 
 
 def test_screens_full_of_trouble_can_be_used_by_everyone(night):
@@ -183,6 +183,6 @@ def test_a_full_disk(server, night):
     with pytest.raises(OSError, match="No space"):
         (server.data_dir / "filler").write_bytes(bytes(2**28))
     try:
-        night.shows("HostDiskLeft", ("disk of the host", "主机磁盘空间不足"), (str(server.data_dir),) * 2, "cetcd doctor")
+        night.shows("HostDiskLeft", ("disk on the host", "主机磁盘空间不足"), (str(server.data_dir),) * 2, "cetcd doctor")
     finally:
         subprocess.run(["mount", "-o", "remount,size=4g", server.data_dir], check=True)

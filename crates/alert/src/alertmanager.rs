@@ -123,7 +123,8 @@ fn matchers(instance: &InstanceId, condition: Option<ConditionKind>) -> Vec<Matc
 }
 
 fn decoded<T: DeserializeOwned>(answer: &[u8]) -> Result<T, PostError> {
-    serde_json::from_slice(answer).map_err(|error| PostError::Unreachable(format!("it is no Alertmanager: {error}")))
+    serde_json::from_slice(answer)
+        .map_err(|error| PostError::Unreachable(format!("the response is not from an Alertmanager: {error}")))
 }
 
 #[cfg(test)]

@@ -82,7 +82,7 @@ impl Deliveries {
     /// Runs until cancelled.
     pub async fn run(self, cancel: CancellationToken) {
         if let Err(error) = self.forget_others().await {
-            tracing::warn!(%error, "the record of what was posted to former webhooks cannot be removed");
+            tracing::warn!(%error, "cannot delete the delivery records of removed webhooks");
         }
         let mut all = JoinSet::new();
         for (place, webhook) in self.webhooks.into_iter().enumerate() {
@@ -127,7 +127,7 @@ impl Delivery {
                 let all_reported = match outcome {
                     Ok(()) => self.reconcile().await,
                     Err(error) => {
-                        tracing::warn!(%error, "the record of what was posted to webhooks cannot be read; it is tried again");
+                        tracing::warn!(%error, "cannot read the webhook delivery records, will retry");
                         false
                     }
                 };
@@ -200,7 +200,7 @@ impl Delivery {
             let text = postable(some, None, clock.now(), url).to_string();
             if let Err(error) = post.post(&self.webhook, text.into()).await {
                 metrics.tried(self.place, "failure");
-                tracing::warn!(webhook = self.webhook.origin(), %error, "alerts that fire could not be posted again");
+                tracing::warn!(webhook = self.webhook.origin(), %error, "cannot resend the firing alerts");
                 return false;
             }
         }
@@ -220,7 +220,7 @@ impl Delivery {
         if let Err(error) = outcome {
             self.dependencies.metrics.tried(self.place, "failure");
             let webhook = self.webhook.origin();
-            tracing::warn!(%instance, kind, what, webhook, %error, "an alert could not be delivered; it is tried again");
+            tracing::warn!(%instance, kind, what, webhook, %error, "cannot deliver an alert, will retry");
             return Err(error);
         }
         self.dependencies.metrics.tried(self.place, "success");
@@ -233,7 +233,7 @@ impl Delivery {
         };
         if let Err(error) = self.dependencies.store.txn(txn).await {
             // It goes by what is in memory; only a restart would tell it again.
-            tracing::warn!(%error, "that an alert was delivered cannot be recorded");
+            tracing::warn!(%error, "cannot record the delivery of an alert");
         }
         match ended {
             Some(_) => drop(self.posted.remove(&key)),

@@ -28,11 +28,11 @@ impl AlertMetrics {
     /// Shows the metrics in `registry`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("cetcd_alert");
-        let help = "Tries to tell a webhook of an alert or its end, by outcome";
+        let help = "Attempts to notify a webhook of a firing or resolved alert, by outcome";
         registry.register("notifications", help, self.notifications.clone());
         registry.register(
             "notifications_waiting",
-            "Notifications that are still to be posted to a webhook",
+            "Notifications waiting to be sent to a webhook",
             self.waiting.clone(),
         );
     }

@@ -27,10 +27,10 @@ const LARGEST_ANSWER: usize = 8 << 20;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PostError {
     /// No answer came: the next one will get none either.
-    #[error("no answer: {0}")]
+    #[error("the request failed: {0}")]
     Unreachable(String),
     /// It answered that it does not take this one.
-    #[error("it answered {0}")]
+    #[error("the server returned {0}")]
     Refused(StatusCode),
 }
 
@@ -82,9 +82,8 @@ impl Https {
             request = request.header(header::AUTHORIZATION, format!("Bearer {}", token.expose_secret()));
         }
         // The token alone could be wrong here, and is not to be repeated.
-        let wrong = |_| {
-            PostError::Unreachable("the request cannot be written; see its `bearer_token` in the settings".to_owned())
-        };
+        let wrong =
+            |_| PostError::Unreachable("invalid header value (check `bearer_token` in the settings)".to_owned());
         let request = request.body(Full::new(body)).map_err(wrong)?;
         let answer = in_time(self.client.request(request)).await?;
         let answer = answer.map_err(|error| PostError::Unreachable(innermost(&error)))?;
@@ -100,7 +99,7 @@ impl Post for Https {
 }
 
 async fn in_time<T>(work: impl Future<Output = T>) -> Result<T, PostError> {
-    let too_late = |_| PostError::Unreachable(format!("none within {} s", LIMIT.as_secs()));
+    let too_late = |_| PostError::Unreachable(format!("timed out after {} s", LIMIT.as_secs()));
     tokio::time::timeout(LIMIT, work).await.map_err(too_late)
 }
 

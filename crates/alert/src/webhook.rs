@@ -18,17 +18,21 @@ pub struct Webhook {
 impl Webhook {
     /// Reads a URL: https, or http to this machine.
     pub fn parse(text: &str) -> Result<Self, Error> {
-        let uri: Uri = text.trim().parse().map_err(|_| Error::Webhook("cannot be read"))?;
-        let Some(authority) = uri.authority() else { return Err(Error::Webhook("names no host")) };
+        let uri: Uri = text.trim().parse().map_err(|_| Error::Webhook("is not valid (expected https://HOST/PATH)"))?;
+        let Some(authority) = uri.authority() else {
+            return Err(Error::Webhook("has no host (expected https://HOST/PATH)"));
+        };
         if authority.as_str().contains('@') {
-            return Err(Error::Webhook("has a user in it: set a bearer token in place of that"));
+            return Err(Error::Webhook("must not contain a user name or password (set a bearer token instead)"));
         }
         let host = authority.host().trim_start_matches('[').trim_end_matches(']');
         let is_here = host == "localhost" || host.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback());
         match uri.scheme_str() {
-            Some("http") if !is_here => Err(Error::Webhook("is not on this machine, so it has to be https")),
+            Some("http") if !is_here => {
+                Err(Error::Webhook("must use https unless its host is localhost or a loopback address"))
+            }
             Some("https" | "http") => Ok(Self { uri, is_alertmanager: false }),
-            _ => Err(Error::Webhook("is neither https nor http")),
+            _ => Err(Error::Webhook("must start with https:// or http://")),
         }
     }
 

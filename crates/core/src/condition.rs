@@ -67,6 +67,25 @@ impl Condition {
         self.grade.unwrap_or_else(|| self.kind.severity())
     }
 
+    /// Splits a failing condition into its title, in English and in Chinese, and the cause to show below it.
+    pub fn title_and_cause(&self) -> ([String; 2], Reason) {
+        match self.reason.facts() {
+            [count @ (Fact::OneMemberDown { .. } | Fact::MembersDown { .. }), causes @ ..] => {
+                ([count.english(), count.chinese()], causes.iter().cloned().collect())
+            }
+            _ => (self.kind.trouble().map(str::to_owned), self.reason.clone()),
+        }
+    }
+
+    /// Returns the command to run first for a failing condition. It never discards data that a member still has.
+    pub fn next_command(&self, id: &InstanceId) -> String {
+        if self.reason.facts().contains(&Fact::AllDataMissing) {
+            format!("cetcd snapshot restore {id} --latest --replace")
+        } else {
+            self.kind.next_command(id)
+        }
+    }
+
     /// Whether it is why members or the endpoint do not serve, where they do not.
     fn stops_serving(&self) -> bool {
         match self.kind {
@@ -169,6 +188,27 @@ mod tests {
         assert_eq!(beside_a_lost_quorum(HostDiskLeft, Severity::Warning, None), Quorum);
         assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::IsolatedSince { at })), LeaseRuns);
         assert_eq!(beside_a_lost_quorum(LeaseRuns, Severity::Critical, Some(Fact::LeaseEnds { at, days: 0 })), Quorum);
+    }
+
+    #[test]
+    fn the_title_counts_the_members_that_are_down() {
+        let failing =
+            |reason: Reason| Condition::new(ConditionKind::MembersHealthy, false, reason, Timestamp::UNIX_EPOCH);
+        let cause = Reason::from(Fact::NoProcess { ordinal: 1 }).and(Fact::NoProcess { ordinal: 2 });
+        let counted = Reason::from(Fact::MembersDown { down: 2, members: 3 }).and(cause.clone());
+        let (title, shown) = failing(counted).title_and_cause();
+        assert_eq!(title, ["2 of 3 members are down", "3 个成员中有 2 个不可用"]);
+        assert_eq!(shown, cause);
+        assert_eq!(failing(cause).title_and_cause().0, ["a member is down", "有成员不可用"]);
+    }
+
+    #[test]
+    fn the_next_command_is_a_restore_only_if_all_data_is_gone() {
+        let id = InstanceId::parse("etcd-abcd1234").expect("a valid ID");
+        let next =
+            |fact: Fact| Condition::new(ConditionKind::Quorum, false, fact, Timestamp::UNIX_EPOCH).next_command(&id);
+        assert_eq!(next(Fact::NoSurvivor), "cetcd recover etcd-abcd1234");
+        assert_eq!(next(Fact::AllDataMissing), "cetcd snapshot restore etcd-abcd1234 --latest --replace");
     }
 
     #[test]

@@ -126,81 +126,81 @@ macro_rules! kinds {
 }
 
 kinds! {
-    /// A change was accepted.
+    /// A task was accepted.
     TaskBegun,
-    /// A change is done.
+    /// A task finished successfully.
     TaskDone,
-    /// A change has failed, and is not tried any more.
+    /// A task failed and will not be retried.
     TaskFailed,
-    /// The instance's status word is another.
+    /// The status of the instance changed.
     StatusChanged,
-    /// A condition does not hold.
+    /// A health check started failing, or became more severe.
     ConditionRaised,
-    /// A condition holds again.
+    /// A failing health check passes again.
     ConditionCleared,
-    /// A member serves.
+    /// A member became healthy.
     MemberServing,
-    /// A member that served does not.
+    /// A member stopped serving requests.
     MemberDown,
-    /// A member whose process had ended was started.
+    /// A member was restarted.
     MemberRestarted,
-    /// The process of a member was ended.
+    /// A member was stopped because it was unresponsive or failed to upgrade.
     MemberEnded,
-    /// A member was stopped to be started with something else.
+    /// A member was stopped as part of a rolling restart.
     MemberRolled,
-    /// A member was stopped to be started with another version.
+    /// A member was stopped so that it restarts on another etcd version.
     MemberUpgraded,
     /// A member was added to the cluster.
     MemberAdded,
-    /// A member that was added was started.
+    /// A newly added member was started.
     MemberJoined,
-    /// A learner has a vote.
+    /// A learner was promoted to a voting member.
     MemberPromoted,
-    /// A member was taken out of the cluster.
+    /// A member was removed from the cluster.
     MemberRemoved,
-    /// The peer URL of a member was put right in the cluster's list.
+    /// A manually changed peer URL was reset.
     PeerUrlPutBack,
-    /// The data of a member was quarantined, so that it joins again.
+    /// A member's data was quarantined so that it can rejoin as a new member.
     MemberReplaced,
-    /// Data was removed from quarantine.
+    /// Quarantined data was deleted.
     QuarantineFreed,
-    /// The first members were started.
+    /// The initial members were started.
     ClusterStarted,
-    /// The first members are a cluster.
+    /// The initial members formed a cluster.
     ClusterFormed,
     /// Leadership was transferred to another member.
     LeaderMoved,
-    /// Another member leads.
+    /// Another member became the leader.
     LeaderChanged,
-    /// The endpoint passes to other members, or listens elsewhere.
+    /// The endpoint's list of members or its address changed.
     EndpointChanged,
-    /// Connections were ended since a certificate was revoked.
+    /// Client connections were closed because a certificate was revoked.
     ConnectionsEnded,
-    /// Binaries were brought.
+    /// An etcd version was installed.
     VersionInstalled,
-    /// Members' metrics are read.
+    /// Metrics collection started for all members.
     MonitoringStarted,
-    /// Authentication was turned on or off, or root has another password.
+    /// Authentication was turned on or off, or the root password was changed.
     AuthChanged,
-    /// Certificates were made.
+    /// Certificates were issued.
     CertificatesIssued,
-    /// Members have the certificates that were made.
+    /// New certificates were deployed to members.
     CertificatesDelivered,
-    /// The instance goes from one CA to the next.
+    /// A CA rotation reached its next stage.
     AuthorityChanged,
     /// History was compacted.
     Compacted,
-    /// A backend was defragmented.
+    /// A member's database was defragmented.
     Defragmented,
-    /// An alarm of etcd's was disarmed.
+    /// An etcd alarm was disarmed.
     AlarmDisarmed,
-    /// A snapshot is stored.
+    /// A snapshot was saved to the backup storage.
     BackupTaken,
     /// A snapshot could not be taken.
     BackupFailed,
-    /// A snapshot was removed.
+    /// A snapshot was deleted.
     BackupRemoved,
-    /// The storage refused to remove a snapshot.
+    /// The storage refused to delete a snapshot.
     BackupKept,
     /// A snapshot's objects were not found in the storage.
     BackupMissing,
@@ -208,10 +208,10 @@ kinds! {
     BackupFound,
     /// A snapshot passed its restore test.
     DrillPassed,
-    /// A snapshot does not restore.
+    /// A snapshot failed its restore test.
     DrillFailed,
-    /// A step of going on without a quorum.
+    /// A forced recovery after quorum loss reached its next stage.
     Recovery,
-    /// A step of a restore.
+    /// A restore from a snapshot reached its next stage.
     Restore,
 }

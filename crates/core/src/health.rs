@@ -41,7 +41,15 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         Some(Fact::ResourcesUnlimited { ordinal: member.ordinal, error: member.unlimited.clone()? })
     });
     let full = Some(observed.out_of_space.len()).filter(|members| *members > 0);
-    let quorum_reason = Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status));
+    let quorum_reason = match status.quorum.loss() {
+        Some(loss) => {
+            // The error of a running member only repeats that it does not respond.
+            let silent = observed.members.iter().filter(|member| loss.unresponsive.contains(&member.ordinal));
+            let stopped = silent.filter(|member| member.process != Process::Running);
+            loss.describe_with(stopped.flat_map(|member| why_down(status, member, cluster_id).into_facts()).collect())
+        }
+        None => Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status)),
+    };
     vec![
         unless(
             ConditionKind::DiskWithinLimit,
@@ -58,7 +66,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         unless(ConditionKind::MembersObserved, unobserved(observed)),
         readable(status, observed),
         quarantine(inputs),
-        unless(ConditionKind::MembersHealthy, down.into_iter().flat_map(Reason::into_facts).collect::<Reason>()),
+        unless(ConditionKind::MembersHealthy, members_down(down, status.members.len())),
         (ConditionKind::Quorum, healthy >= quorum(voters), quorum_reason),
         (ConditionKind::EndpointServing, observed.endpoint.serving, why_closed(observed)),
         unless(ConditionKind::ConnectionsLeft, crowded(observed)),
@@ -103,6 +111,17 @@ pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 2]
 pub fn why_paused(pause: &Pause) -> Reason {
     let note = (!pause.note.is_empty()).then(|| Fact::Words { words: pause.note.clone() });
     Reason::from(Fact::Paused { since: pause.since }).and(note)
+}
+
+/// Returns how many members are down, followed by the cause for each. A single-member instance needs no count.
+fn members_down(causes: Vec<Reason>, recorded: usize) -> Reason {
+    let members = recorded.max(causes.len());
+    let count = match causes.len() {
+        1 if members > 1 => Some(Fact::OneMemberDown { members }),
+        0 | 1 => None,
+        down => Some(Fact::MembersDown { down, members }),
+    };
+    count.into_iter().chain(causes.into_iter().flat_map(Reason::into_facts)).collect()
 }
 
 /// Why a prepaid instance is to be renewed; nothing where it is paid for, or renews itself.

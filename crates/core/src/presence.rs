@@ -78,9 +78,9 @@ impl fmt::Display for Doubt {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreadable { path, error } => write!(f, "{} cannot be read: {error}", path.display()),
-            Self::Unobserved { since, error } => write!(f, "it cannot be observed since {since}: {error}"),
+            Self::Unobserved { since, error } => write!(f, "status checks have failed since {since:.0}: {error}"),
             Self::Unconfirmed => {
-                f.write_str("it was not found, and counts as lost only if further observations do not find it either")
+                f.write_str("the data was not found, but it counts as lost only after repeated checks")
             }
         }
     }

@@ -57,7 +57,7 @@ impl From<PrometheusId> for String {
 impl TryFrom<String> for PrometheusId {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).ok_or_else(|| format!("{text:?} is not the ID of a Prometheus instance (prom-xxxxxxxx)"))
+        Self::parse(&text).ok_or_else(|| format!("{text:?} is not a Prometheus instance ID (prom-xxxxxxxx)"))
     }
 }
 

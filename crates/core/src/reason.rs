@@ -1,6 +1,7 @@
 //! Why something is so, for people: facts with their evidence, each with its text in English and in Chinese.
 
 mod facts;
+mod units;
 mod value;
 
 use std::fmt;
@@ -49,15 +50,37 @@ impl Reason {
         self
     }
 
-    /// The text in English.
+    /// The text in English, with a sentence for each fact. The first is not capitalized and the last has no period, so
+    /// that the text can follow a colon.
     pub fn english(&self) -> String {
-        self.0.iter().map(Fact::english).collect::<Vec<_>>().join("; ")
+        let mut text = String::new();
+        for fact in &self.0 {
+            if text.is_empty() {
+                text = fact.english();
+                continue;
+            }
+            let is_quoted = matches!(fact, Fact::Words { .. });
+            let sentence = if is_quoted { fact.english() } else { capitalized(&fact.english()) };
+            let separator = if text.ends_with('.') { " " } else { ". " };
+            text.push_str(separator);
+            text.push_str(&sentence);
+        }
+        text
     }
 
     /// The text in Chinese. What other programs said stays in their words.
     pub fn chinese(&self) -> String {
-        self.0.iter().map(Fact::chinese).collect::<Vec<_>>().join("；")
+        self.0.iter().map(Fact::chinese).collect::<Vec<_>>().join("。")
     }
+}
+
+/// Returns `text` as the start of a sentence. The name etcd stays in lower case.
+pub fn capitalized(text: &str) -> String {
+    let mut sentence = text.to_owned();
+    if let Some(first) = sentence.get_mut(..1).filter(|_| !text.starts_with("etcd")) {
+        first.make_ascii_uppercase();
+    }
+    sentence
 }
 
 impl fmt::Display for Reason {
@@ -170,14 +193,28 @@ mod tests {
     #[test]
     fn a_reason_reads_in_both_languages_and_keeps_the_words_of_other_programs() {
         let reason = ended().and(Fact::IsLearner { ordinal: 1 });
-        assert_eq!(reason.english(), "member 2 has ended: no space left on device; member 1 is a learner");
-        assert_eq!(reason.chinese(), "成员 2 已退出：no space left on device；成员 1 是 learner");
+        assert_eq!(reason.english(), "member 2 has exited: no space left on device. Member 1 is a learner");
+        assert_eq!(reason.chinese(), "成员 2 已退出：no space left on device。成员 1 是 learner");
+    }
+
+    #[test]
+    fn names_and_quoted_text_are_not_capitalized() {
+        let missing = Fact::NotInstalled { version: "v3.5.16".parse().unwrap() };
+        let reason = Reason::words("it failed.").and(missing).and("dial tcp: refused");
+        assert_eq!(reason.english(), "it failed. etcd v3.5.16 is not installed. dial tcp: refused");
+    }
+
+    #[test]
+    fn sizes_are_stored_as_numbers_and_shown_with_units() {
+        let fact = Fact::DataOverLimit { ordinal: 0, bytes: 3 << 29, limit: 1 << 30 };
+        assert_eq!(fact.english(), "member 0 uses 1.5 GiB of disk space, which exceeds its limit of 1 GiB");
+        assert_eq!(serde_json::to_value(&fact).unwrap()["DataOverLimit"]["limit"], 1_073_741_824);
     }
 
     #[test]
     fn a_time_is_given_in_whole_seconds() {
         let at = "2026-01-01T00:00:07.9Z".parse().unwrap();
-        assert_eq!(Fact::LeaseEnded { at }.english(), "the prepaid period ended at 2026-01-01T00:00:07Z");
+        assert_eq!(Fact::LeaseEnded { at }.english(), "the prepaid period expired at 2026-01-01T00:00:07Z");
     }
 
     #[test]

@@ -193,14 +193,40 @@ impl QuorumLoss {
 
     /// What is lost and what a recovery would keep.
     pub fn describe(&self) -> Reason {
-        let answers = Fact::NoneServes { since: self.since, answer: self.survivors.len(), voters: self.voters };
-        let lost = self.lost.iter().map(|voter| Fact::CannotComeBack { voter: voter.clone() });
-        let unresponsive =
-            (!self.unresponsive.is_empty()).then(|| Fact::DoNotAnswer { ordinals: self.unresponsive.clone() });
-        let misplaced =
-            (!self.misplaced.is_empty()).then(|| Fact::DoNotFindEachOther { ordinals: self.misplaced.clone() });
-        let choice = self.choice().map_or_else(|| Fact::NoSurvivor.into(), Survivor::bound);
-        Reason::from(answers).and(lost.collect::<Reason>()).and(unresponsive).and(misplaced).and(choice)
+        self.describe_with(Reason::default())
+    }
+
+    /// Like [`Self::describe`], with `causes` explaining why the unresponsive members are down.
+    pub fn describe_with(&self, causes: Reason) -> Reason {
+        let (answer, needed) = (self.survivors.len(), quorum(self.voters));
+        let mut facts = vec![Fact::NoneServes { since: self.since, answer, voters: self.voters }];
+        if answer < needed {
+            facts.push(Fact::QuorumNeeds { needed });
+        }
+        let (mut ordinals, mut unrecorded) = (Vec::new(), Vec::new());
+        for voter in &self.lost {
+            match voter {
+                LostVoter::Member(ordinal) => ordinals.push(*ordinal),
+                LostVoter::Unrecorded(_) => unrecorded.push(Fact::CannotComeBack { voter: voter.clone() }),
+            }
+        }
+        if !ordinals.is_empty() {
+            facts.push(Fact::DataMissing { ordinals });
+        }
+        facts.extend(unrecorded);
+        if !self.unresponsive.is_empty() {
+            facts.push(Fact::DoNotAnswer { ordinals: self.unresponsive.clone() });
+        }
+        facts.extend(causes.into_facts());
+        if !self.misplaced.is_empty() {
+            facts.push(Fact::DoNotFindEachOther { ordinals: self.misplaced.clone() });
+        }
+        match self.choice() {
+            Some(survivor) => facts.extend(survivor.bound().into_facts()),
+            None if self.is_total() => facts.push(Fact::AllDataMissing),
+            None => facts.push(Fact::NoSurvivor),
+        }
+        facts.into_iter().collect()
     }
 }
 

@@ -20,7 +20,7 @@ impl Window {
         let (from, to) = text.split_once('-').ok_or_else(bad)?;
         let (from, to) = (time(from).ok_or_else(bad)?, time(to).ok_or_else(bad)?);
         if from == to {
-            return Err(format!("{text:?} is a window without length"));
+            return Err(format!("{text:?} starts and ends at the same time. Use a window such as 02:00-05:00"));
         }
         let zone = if zone == "UTC" {
             TimeZone::UTC

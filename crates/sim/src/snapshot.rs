@@ -111,7 +111,9 @@ fn plain(value: Value) -> Value {
                     _ if kept && name == "reason" => json!(true),
                     _ if drawn => json!(!(value.is_null() || value == "")),
                     // What follows is about times.
-                    Value::String(reason) if name == "reason" => json!(reason.split("; at ").next()),
+                    Value::String(reason) if name == "reason" => {
+                        json!(reason.split(". A forced recovery finished at ").next())
+                    }
                     _ => plain(value),
                 };
                 (name, value)

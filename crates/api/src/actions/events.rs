@@ -27,7 +27,7 @@ action! {
             "TotalCount" total_count: u64 => example("1");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Filters":[{"Name":"level","Values":["warning","error"]}],"Limit":10}"#,
-        example_response: r#"{"Response":{"Events":[{"EventId":"c17","Time":"2026-11-23T10:00:00.25Z","Type":"MemberDown","Level":"warning","Message":"etcd-abcd1234-etcd-2 does not serve.","Reason":"has ended","Member":"etcd-abcd1234-etcd-2","TaskId":""}],"TotalCount":1,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Events":[{"EventId":"c17","Time":"2026-11-23T10:00:00.25Z","Type":"MemberDown","Level":"warning","Message":"etcd-abcd1234-etcd-2 is down.","Reason":"member 2 has exited","Member":"etcd-abcd1234-etcd-2","TaskId":""}],"TotalCount":1,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }
 

@@ -179,7 +179,7 @@ action! {
             "Instances" instances: Option<Vec<EtcdHealthSummary>>;
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"a member does not serve","Reason":"member 2 has ended","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -202,11 +202,11 @@ action! {
             "Recoverable" recoverable: bool => example("true");
             /// Describes the failure, the data that recovery would keep and the writes that may be lost. If recovery is
             /// not possible, explains why.
-            "Reason" reason: String => example("no member serves since 2026-11-23T10:00:07Z; 1 of 3 voters answer");
+            "Reason" reason: String => example("writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable");
             /// The surviving members.
             "Survivors" survivors: Option<Vec<EtcdSurvivor>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","DryRun":true}"#,
-        example_response: r#"{"Response":{"Recoverable":true,"Reason":"no member serves since 2026-11-23T10:00:07Z; 1 of 3 voters answer","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Recoverable":true,"Reason":"writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

@@ -24,7 +24,7 @@ structure! {
         /// True if the condition is met, which is the healthy state.
         "Holds" holds: bool => example("true");
         /// Explanation with the affected members and measurements, in the language of the request. May be empty.
-        "Reason" reason: String => example("member 2 has ended");
+        "Reason" reason: String => example("member 2 has exited");
         /// When the condition entered its current state, RFC 3339 in UTC.
         "Since" since: String => example("2026-11-23T10:00:00Z");
         /// How to fix the problem, in the language of the request. Empty if the condition is met.
@@ -38,11 +38,11 @@ structure! {
         /// The controller rule that made the decision. `docs/rules.md` lists the rules.
         "Rule" rule: String => example("restart");
         /// Purpose of that rule, in the language of the request.
-        "Purpose" purpose: String => example("Restarts members that ended and have their data, with growing pauses.");
+        "Purpose" purpose: String => example("Restarting, with backoff, members that exited and still have their data.");
         /// Whether the controller is waiting for something.
         "Waiting" waiting: bool => example("false");
         /// Reason for the activity, with evidence, in the language of the request.
-        "Reason" reason: String => example("member 2 has ended");
+        "Reason" reason: String => example("member 2 has exited");
         /// When the activity started, RFC 3339 in UTC.
         "Since" since: String => example("2026-11-23T10:00:00Z");
     }
@@ -58,10 +58,10 @@ structure! {
         /// Severity of the most serious problem: info, warning or critical. Empty if there is no problem.
         "Severity" severity: String => example("warning");
         /// Short title of the most serious problem, in the language of the request. Empty if there is no problem.
-        "Trouble" trouble: String => example("a member does not serve");
+        "Trouble" trouble: String => example("1 of 3 members is down");
         /// Cause of that problem, with the affected members and measurements, in the language of the request. Empty if
         /// there is no problem.
-        "Reason" reason: String => example("member 2 has ended");
+        "Reason" reason: String => example("member 2 has exited");
         /// The command to run first. Empty if there is no problem. DescribeEtcdHealth returns the full advice.
         "NextCommand" next_command: String => example("cetcd logs etcd-abcd1234");
         /// Time of the latest good backup, RFC 3339 in UTC. Null if there is none.
@@ -105,9 +105,9 @@ structure! {
         /// Severity of the event: info, warning or error.
         "Level" level: String => example("warning");
         /// Description of the event, in the language of the request.
-        "Message" message: String => example("etcd-abcd1234-etcd-2 does not serve.");
+        "Message" message: String => example("etcd-abcd1234-etcd-2 is down.");
         /// Reason for the event. May be empty.
-        "Reason" reason: String => example("has ended");
+        "Reason" reason: String => example("member 2 has exited");
         /// Name of the affected member. Empty if the event concerns the whole instance.
         "Member" member: String => example("etcd-abcd1234-etcd-2");
         /// ID of the related task. Empty if there is none.

@@ -189,7 +189,7 @@ mod tests {
         let all = [taken("p", 10_000)];
         assert!(seen(&policies, &all, 10_000 + 4499)[0].0);
         let (holds, reason, since) = seen(&policies, &all, 10_000 + 4500 + 7)[0].clone();
-        assert!(!holds && reason.contains("4507 s old"), "{reason}");
+        assert!(!holds && reason.contains("is 1 h 15 min old"), "{reason}");
         assert_eq!(since, 14_500);
         let made_up_for = [taken("p", 10_000), taken("p", 14_507)];
         assert!(seen(&policies, &made_up_for, 14_508)[0].0);
@@ -248,7 +248,7 @@ mod tests {
         all[0].restore_test =
             Some(RestoreTestReport { at: at(150), passed: false, message: "3 keys are missing".into(), millis: 9 });
         let (holds, reason, since) = seen(&[policy("p", 600, 3)], &all, 300)[1].clone();
-        assert!(!holds && reason == "p-100 does not restore: 3 keys are missing", "{reason}");
+        assert!(!holds && reason == "snapshot p-100 failed its restore test: 3 keys are missing", "{reason}");
         assert_eq!(since, 150);
         all[1].restore_test = Some(RestoreTestReport { at: at(250), passed: true, message: String::new(), millis: 9 });
         assert!(seen(&[policy("p", 600, 3)], &all, 300)[1].0);

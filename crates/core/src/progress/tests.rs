@@ -8,6 +8,8 @@ use crate::{
     observed::{ObservedEndpoint, Peer, Serving},
     presence::Presence,
     quarantine::QuarantineFolder,
+    reason::LostVoter,
+    recovery::{QuorumLoss, QuorumState, Survivor},
     testing::{Given, at, instance, status},
 };
 
@@ -173,11 +175,11 @@ fn nothing_is_said_of_members_before_there_is_a_cluster() {
 #[test]
 fn quorum_holds_while_more_than_half_serve_and_the_reason_counts_them() {
     let mut seen = well();
-    assert_eq!(condition(ConditionKind::Quorum, &seen), (true, "3 of 3 voters serve".to_owned()));
+    assert_eq!(condition(ConditionKind::Quorum, &seen), (true, "the cluster has 3 of 3 voting members up".to_owned()));
     seen.2.members[0].health = Health::NotServing("no answer".to_owned());
-    assert_eq!(condition(ConditionKind::Quorum, &seen), (true, "2 of 3 voters serve".to_owned()));
+    assert_eq!(condition(ConditionKind::Quorum, &seen), (true, "the cluster has 2 of 3 voting members up".to_owned()));
     seen.2.members[1].health = serving(CLUSTER, true);
-    assert_eq!(condition(ConditionKind::Quorum, &seen), (false, "1 of 3 voters serve".to_owned()));
+    assert_eq!(condition(ConditionKind::Quorum, &seen), (false, "the cluster has 1 of 3 voting members up".to_owned()));
 }
 
 #[test]
@@ -200,19 +202,56 @@ fn joining_member_does_not_count_for_the_quorum() {
 #[test]
 fn each_member_that_is_not_well_is_named_with_its_reason() {
     for (process, health, words) in [
-        (Process::Absent, Health::NotAsked, "has no process"),
-        (Process::Exited { at: at(0), quick_exits: 1 }, Health::NotAsked, "has ended"),
-        (Process::Exited { at: at(0), quick_exits: 4 }, Health::NotAsked, "ended 4 times soon after its start"),
+        (Process::Absent, Health::NotAsked, "is not running"),
+        (Process::Exited { at: at(0), quick_exits: 1 }, Health::NotAsked, "has exited"),
+        (Process::Exited { at: at(0), quick_exits: 4 }, Health::NotAsked, "is crash-looping (4 crashes in a row)"),
         (Process::Running, Health::NotServing("no leader".to_owned()), "no leader"),
-        (Process::Running, serving(0xb, false), "belongs to another cluster (b, not a)"),
+        (Process::Running, serving(0xb, false), "belongs to another cluster (cluster ID b, expected a)"),
         (Process::Running, serving(CLUSTER, true), "is a learner"),
-        (Process::Running, Health::NotAsked, "was not asked"),
+        (Process::Running, Health::NotAsked, "has not been checked yet"),
     ] {
         let mut seen = well();
         seen.2.members[2] = member(2, process, health);
         let (holds, reason) = condition(ConditionKind::MembersHealthy, &seen);
-        assert!(!holds && reason.starts_with("member 2 ") && reason.contains(words), "{reason}");
+        let cause = reason.strip_prefix("1 of 3 members is down. ").unwrap().to_lowercase();
+        assert!(!holds && cause.contains("member 2 ") && reason.contains(words), "{reason}");
     }
+}
+
+#[test]
+fn lost_quorum_states_the_problem_the_cause_and_the_possible_loss() {
+    let mut seen = well();
+    seen.2.members[1] = member(1, Process::Absent, Health::NotAsked);
+    let survivor = Survivor { ordinal: 0, index: 20, revision: 11, complete_until: Some(at(59)), led: false };
+    let mut loss = QuorumLoss {
+        since: at(60),
+        joined_at: None,
+        listed: true,
+        voters: 3,
+        lost: vec![LostVoter::Member(2)],
+        unresponsive: vec![1],
+        survivors: vec![survivor],
+        misplaced: Vec::new(),
+        strangers: 0,
+    };
+    seen.1.quorum = QuorumState::Lost(loss.clone());
+    let expected = format!(
+        "writes have failed since {}, with 1 of 3 voting members reachable. Quorum requires 2 members. \
+         Member 2 cannot come back: the data directory is missing or empty. There is no response from member 1. \
+         Member 1 is not running. Member 0 has all data up to revision 11 (log index 20). \
+         Writes acknowledged before {} survive a forced recovery, but later writes may be lost",
+        at(60),
+        at(59)
+    );
+    assert_eq!(condition(ConditionKind::Quorum, &seen).1, expected);
+    loss.lost = (0..3).map(LostVoter::Member).collect();
+    loss.unresponsive.clear();
+    loss.survivors.clear();
+    let total = loss.describe().english();
+    assert!(
+        total.contains("Members 0, 1 and 2 cannot come back") && total.ends_with("must restore a snapshot"),
+        "{total}"
+    );
 }
 
 #[test]

@@ -67,10 +67,17 @@ impl Value for Folder {
     }
 }
 
-/// Numbers of members.
+/// Ordinals of members. The English text includes the noun, because it has a plural: `member 1`, `members 1 and 2`.
 impl Value for Vec<u32> {
     fn english(&self) -> String {
-        self.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ")
+        match self.as_slice() {
+            [] => "no member".to_owned(),
+            [only] => format!("member {only}"),
+            [others @ .., last] => {
+                let others: Vec<String> = others.iter().map(ToString::to_string).collect();
+                format!("members {} and {last}", others.join(", "))
+            }
+        }
     }
 
     fn chinese(&self) -> String {
@@ -114,8 +121,8 @@ impl Value for Doubt {
     fn chinese(&self) -> String {
         match self {
             Self::Unreadable { path, error } => format!("无法读取 {}：{error}", path.display()),
-            Self::Unobserved { since, error } => format!("自 {since} 起无法观测：{error}"),
-            Self::Unconfirmed => "未找到数据，后续观测仍找不到才视为丢失".to_owned(),
+            Self::Unobserved { since, error } => format!("自 {since:.0} 起无法获取状态：{error}"),
+            Self::Unconfirmed => "未找到数据，多次检查确认后才视为丢失".to_owned(),
         }
     }
 }
@@ -161,14 +168,14 @@ impl Value for LostVoter {
     fn english(&self) -> String {
         match self {
             Self::Member(ordinal) => format!("member {ordinal}"),
-            Self::Unrecorded(urls) => format!("the member at {urls}, which is not on record"),
+            Self::Unrecorded(urls) => format!("the manually added member at {urls}"),
         }
     }
 
     fn chinese(&self) -> String {
         match self {
             Self::Member(ordinal) => format!("成员 {ordinal}"),
-            Self::Unrecorded(urls) => format!("位于 {urls} 的未登记成员"),
+            Self::Unrecorded(urls) => format!("手动添加的成员 {urls}"),
         }
     }
 }

@@ -66,7 +66,7 @@ impl Handler<OpenEtcdEventStream> for Service {
         let ticket = self.streams.ticket(context).ok_or_else(|| {
             Error::new(
                 Code::RequestLimitExceeded,
-                "Too many streams were asked for and not opened. Open one, or try again in half a minute.",
+                "Too many event streams were requested but not opened. Open one of them, or retry in 30 seconds.",
                 "申请后尚未打开的事件流过多，请先打开，或半分钟后重试。",
             )
         })?;

@@ -52,13 +52,14 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
         let summary = |instance: &Arc<Instance>| {
             let conditions = self.monitor.all_conditions(instance, context.now);
             let worst = condition::worst(&conditions);
+            let (title, cause) = worst.map(Condition::title_and_cause).unwrap_or_default();
             let backups = self.view.snapshots_of(&instance.id);
             EtcdHealthSummary {
                 instance_id: instance.id.to_string(),
                 healthy: is_healthy(&conditions),
                 severity: worst.map_or("", |worst| worst.severity().as_str()).to_owned(),
-                trouble: worst.map_or("", |worst| context.language.of(worst.kind.trouble())).to_owned(),
-                reason: worst.map(|worst| context.text(&worst.reason)).unwrap_or_default(),
+                trouble: context.language.of(title),
+                reason: context.text(&cause),
                 next_command: worst.map(|worst| self.next_command(instance, worst.kind)).unwrap_or_default(),
                 last_backup_at: backups.iter().filter(|one| one.is_good()).map(|one| one.taken_at()).max().map(time),
                 database_size: self.monitor.database_bytes(&instance.id),

@@ -329,7 +329,7 @@ fn an_upgrade_to_a_version_that_never_serves_is_put_back_whatever_happens_to_any
     let tasks = end["tasks"].as_array().unwrap();
     let upgrade = tasks.iter().find(|task| task["kind"] == "upgrade_instance").unwrap();
     assert_eq!(upgrade["state"], "failed");
-    assert!(upgrade.to_string().contains("every member runs v3.5.16 again"), "{upgrade}");
+    assert!(upgrade.to_string().contains("all members return to v3.5.16"), "{upgrade}");
     all_end_alike(&singles(&effects), &start, &end);
 }
 

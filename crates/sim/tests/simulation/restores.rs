@@ -118,6 +118,6 @@ fn a_restore_whose_snapshot_was_deleted_before_is_abandoned_and_the_instance_goe
     life.settle();
     let (state, why) = life.outcome();
     assert_eq!(state, TaskState::Failed);
-    assert!(why.contains("the snapshot s of etcd-kit00000 was deleted; nothing was replaced"), "{why}");
+    assert!(why.contains("the snapshot s of etcd-kit00000 was deleted. No data was replaced"), "{why}");
     assert_eq!(life.status().cluster_id, cluster);
 }

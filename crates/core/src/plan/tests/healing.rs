@@ -169,7 +169,7 @@ fn the_last_member_proves_nothing_while_those_removed_by_hand_have_their_data() 
     world.2.hashes = vec![hash(0, 1)];
     world.2.membership.as_mut().unwrap().truncate(1);
     let reason = why_waits(&world.0, &world.1, &world.2, at(NOW));
-    assert!(reason.contains("may be the one that differed"), "{reason}");
+    assert!(reason.contains("may be the corrupt one"), "{reason}");
     let found = conditions(&Given::default().inputs(&world.0, &world.1, &world.2, at(NOW)));
     let found = found.into_iter().find(|(kind, ..)| *kind == ConditionKind::DataConsistent).unwrap();
     assert!(!found.1 && found.2.english().contains("etcdctl alarm disarm"), "{}", found.2);

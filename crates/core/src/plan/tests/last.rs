@@ -30,7 +30,7 @@ fn members_that_should_restart_go_on_while_none_can_be_spared() {
     let away = Peer { id: 99, urls: vec!["https://10.0.0.9:2380".to_owned()], learner: false, started: true };
     world.2.membership.as_mut().unwrap().push(away);
     let (rule, because) = waits(&world);
-    assert!(rule == "await-roll" && because.contains("spared"), "{rule}: {because}");
+    assert!(rule == "await-roll" && because.contains("taken offline safely"), "{rule}: {because}");
 }
 
 #[test]

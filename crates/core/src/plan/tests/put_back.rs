@@ -74,7 +74,7 @@ fn an_instance_whose_members_the_copy_does_not_know_is_not_placed_a_second_time(
     let (instance, status, observed) = creation(&[1]);
     let unplaced = Status { members: Vec::new(), endpoint: None, ..status };
     let reason = why_waits(&instance, &unplaced, &observed, at(1));
-    assert!(reason.contains("restore a snapshot"), "{reason}");
+    assert!(reason.contains("Restore a snapshot"), "{reason}");
     let (_, _, nothing) = creation(&[]);
     assert_eq!(plan(&instance, &unplaced, &nothing, at(1)), Step::Act(Action::Place));
 }

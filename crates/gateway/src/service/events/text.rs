@@ -5,6 +5,7 @@ use cetcd_core::{
     Event,
     condition::ConditionKind,
     event::{AuthChange, AuthorityStep, EventKind, RecoveryStep, RestoreStep},
+    reason::capitalized,
 };
 
 /// One sentence: what happened, and to which member. `{member}` stands for the member's name, `{}` for what the event is about.
@@ -12,130 +13,174 @@ pub(super) fn message(language: Language, event: &Event, member: &str) -> String
     let sentence = language.of(sentences(event).into());
     let about = match event.kind {
         EventKind::ConditionRaised | EventKind::ConditionCleared => condition(language, &event.detail),
+        EventKind::TaskBegun | EventKind::TaskDone | EventKind::TaskFailed => task(language, &event.detail),
         _ => &event.detail,
     };
-    sentence.replace("{member}", member).replace("{}", about)
+    let text = sentence.replace("{member}", member).replace("{}", about);
+    if event.kind == EventKind::ConditionRaised { capitalized(&text) } else { text }
 }
 
 fn sentences(event: &Event) -> (&'static str, &'static str) {
     let detail = event.detail.as_str();
     match event.kind {
-        EventKind::TaskBegun => ("The task {} was accepted.", "任务 {} 已受理。"),
-        EventKind::TaskDone => ("The task {} is done.", "任务 {} 已完成。"),
-        EventKind::TaskFailed => ("The task {} has failed.", "任务 {} 已失败。"),
-        EventKind::StatusChanged => ("Status: {}.", "状态：{}。"),
+        EventKind::TaskBegun => ("Task accepted: {}.", "任务已受理：{}。"),
+        EventKind::TaskDone => ("Task finished: {}.", "任务已完成：{}。"),
+        EventKind::TaskFailed => ("Task failed: {}.", "任务失败：{}。"),
+        EventKind::StatusChanged => ("Status changed: {}.", "状态变更：{}。"),
         EventKind::ConditionRaised => ("{}.", "{}。"),
-        EventKind::ConditionCleared => ("Over: {}.", "已恢复：{}。"),
-        EventKind::MemberServing => ("{member} serves.", "{member} 已提供服务。"),
-        EventKind::MemberDown => ("{member} does not serve.", "{member} 停止提供服务。"),
-        EventKind::MemberRestarted if detail.is_empty() => ("{member} was started again.", "已重新启动 {member}。"),
-        EventKind::MemberRestarted => ("Members {} were started again.", "已重新启动成员 {}。"),
+        EventKind::ConditionCleared => match condition_named(detail) {
+            Some(ConditionKind::Managed) => ("Resumed automatic repair.", "已恢复自动修复。"),
+            Some(ConditionKind::Quorum) => ("The cluster has quorum again.", "集群已恢复法定人数。"),
+            Some(ConditionKind::MembersHealthy) => ("All members are healthy again.", "所有成员已恢复健康。"),
+            _ => ("Resolved: {}.", "问题已解决：{}。"),
+        },
+        EventKind::MemberServing => ("{member} is healthy.", "{member} 已提供服务。"),
+        EventKind::MemberDown => ("{member} is down.", "{member} 停止提供服务。"),
+        EventKind::MemberRestarted if detail.is_empty() => ("{member} was restarted.", "已重新启动 {member}。"),
+        EventKind::MemberRestarted => ("Members {} were restarted.", "已重新启动成员 {}。"),
         EventKind::MemberEnded if detail.is_empty() => ("{member} was stopped.", "已停止 {member}。"),
-        EventKind::MemberEnded => ("{member} was stopped and goes back to {}.", "已停止 {member}，将回退到 {}。"),
-        EventKind::MemberRolled => {
-            ("{member} was stopped, to be started with what is wanted now.", "已停止 {member}，将以新的配置启动。")
+        EventKind::MemberEnded => {
+            ("{member} was stopped and will be rolled back to {}.", "已停止 {member}，将回退到 {}。")
         }
+        EventKind::MemberRolled => ("{member} was stopped for a rolling restart.", "已停止 {member}，进行滚动重启。"),
         EventKind::MemberUpgraded => {
-            ("{member} was stopped, to be started with another version: {}.", "已停止 {member}，将以新版本启动：{}。")
+            ("{member} was stopped to change its etcd version: {}.", "已停止 {member}，将以新版本启动：{}。")
         }
         EventKind::MemberAdded => ("{member} was added to the cluster.", "已将 {member} 加入集群。"),
-        EventKind::MemberJoined => ("{member} was started and catches up.", "已启动 {member}，正在追赶数据。"),
-        EventKind::MemberPromoted => ("{member} has caught up and has a vote.", "{member} 已追上数据并获得投票权。"),
+        EventKind::MemberJoined => ("{member} was started and is catching up.", "已启动 {member}，正在追赶数据。"),
+        EventKind::MemberPromoted => {
+            ("{member} has caught up and was promoted to a voting member.", "{member} 已追上数据并获得投票权。")
+        }
         EventKind::MemberRemoved if !detail.is_empty() => {
-            ("The unknown member {} was taken out of the cluster.", "已将未知成员 {} 移出集群。")
+            ("The unknown member {} was removed from the cluster.", "已将未知成员 {} 移出集群。")
         }
         EventKind::PeerUrlPutBack => {
-            ("The peer URL of {member} was put back to {}.", "已将 {member} 的 peer URL 恢复为 {}。")
+            ("The peer URL of {member} was reset to {}.", "已将 {member} 的 peer URL 恢复为 {}。")
         }
-        EventKind::MemberRemoved => ("{member} was taken out of the cluster.", "已将 {member} 移出集群。"),
+        EventKind::MemberRemoved => ("{member} was removed from the cluster.", "已将 {member} 移出集群。"),
         EventKind::MemberReplaced if detail.is_empty() => (
-            "The data of {member} was quarantined; it joins again without data.",
+            "The data of {member} was quarantined. It will rejoin as a new member.",
             "已隔离 {member} 的数据，将重新加入集群。",
         ),
         EventKind::MemberReplaced => (
-            "The data of members {} was quarantined; they join again without data.",
+            "The data of members {} was quarantined. They will rejoin as new members.",
             "已隔离成员 {} 的数据，将重新加入集群。",
         ),
-        EventKind::QuarantineFreed => ("The copy {} was removed from quarantine.", "已从隔离区删除副本 {}。"),
-        EventKind::ClusterStarted => ("The first members were started: {}.", "已启动首批成员：{}。"),
-        EventKind::ClusterFormed => ("The cluster has formed; its ID is {}.", "集群已形成，ID 为 {}。"),
+        EventKind::QuarantineFreed => ("The quarantined data {} was deleted.", "已删除隔离数据 {}。"),
+        EventKind::ClusterStarted => ("The initial members were started: {}.", "已启动首批成员：{}。"),
+        EventKind::ClusterFormed => ("The cluster has formed with ID {}.", "集群已形成，ID 为 {}。"),
         EventKind::LeaderMoved => ("Leadership was transferred: {}.", "已移交 Leader：{}。"),
-        EventKind::LeaderChanged => ("{member} leads now: {}.", "Leader 变更为 {member}：{}。"),
+        EventKind::LeaderChanged => ("{member} is the new leader ({}).", "Leader 变更为 {member}：{}。"),
         EventKind::EndpointChanged if detail.is_empty() => {
-            ("The endpoint passes connections to no member.", "入口不再转发连接。")
+            ("The endpoint stopped routing connections to members.", "入口不再转发连接。")
         }
-        EventKind::EndpointChanged => ("The endpoint passes connections to {}.", "入口将连接转发到 {}。"),
+        EventKind::EndpointChanged => ("The endpoint now routes connections to {}.", "入口将连接转发到 {}。"),
         EventKind::ConnectionsEnded => (
-            "A certificate was revoked, and the connections from before are ended. Clients connect again.",
+            "Existing connections were closed because a certificate was revoked. Clients will reconnect.",
             "已吊销证书，并断开此前建立的连接，客户端会重新连接。",
         ),
-        EventKind::VersionInstalled => ("The binaries of {} are there.", "{} 的程序已就绪。"),
-        EventKind::MonitoringStarted => ("The metrics of every member are read.", "已开始读取各成员的监控指标。"),
+        EventKind::VersionInstalled => ("Installed etcd {}.", "已安装 etcd {}。"),
+        EventKind::MonitoringStarted => ("Metrics are now collected from all members.", "已开始读取各成员的监控指标。"),
         EventKind::AuthChanged => match AuthChange::named(detail) {
             Some(AuthChange::On) => ("Authentication was turned on.", "已开启认证。"),
             Some(AuthChange::Off) => ("Authentication was turned off.", "已关闭认证。"),
-            _ => ("The password of root was changed.", "已修改 root 的密码。"),
+            _ => ("The root password was changed.", "已修改 root 的密码。"),
         },
         EventKind::CertificatesIssued => ("Certificates were issued.", "已签发证书。"),
-        EventKind::CertificatesDelivered => ("Members {} have their new certificates.", "成员 {} 已更换证书。"),
+        EventKind::CertificatesDelivered => {
+            ("New certificates were deployed to these members: {}.", "成员 {} 已更换证书。")
+        }
         EventKind::AuthorityChanged => match AuthorityStep::named(detail) {
             Some(AuthorityStep::Introduced) => {
-                ("A new CA was made, to be trusted by every member.", "已生成新的 CA，各成员将信任它。")
+                ("A new CA was created. All members will be set up to trust it.", "已生成新的 CA，各成员将信任它。")
             }
             Some(AuthorityStep::PeersIntroduced) => (
-                "Members get a CA of their own for talking to each other, so that no client can pass for a member. Each is \
-                 restarted twice.",
+                "A separate CA was created for peer traffic, so that a client cannot impersonate a member. Each member \
+                 will be restarted twice.",
                 "将为成员之间的通信启用独立的 CA，客户端证书不能再冒充成员。每个成员会重启两次。",
             ),
             Some(AuthorityStep::Overlap) => (
-                "The new CA issues; the former credentials are still good. Give clients the new ones, and restart those that \
-                 read them only when they start.",
+                "The new CA is now active, and the old credentials are still valid. Give clients the new ones, and \
+                 restart clients that load credentials only at startup.",
                 "新 CA 已启用，旧凭证仍然有效。请向客户端分发新凭证，并重启只在启动时读取凭证的客户端。",
             ),
-            Some(AuthorityStep::Withdrawn) => ("The former CA issues nothing any more.", "旧 CA 已停止签发。"),
-            _ => ("The former CA is forgotten.", "旧 CA 已移除。"),
+            Some(AuthorityStep::Withdrawn) => ("The old CA no longer issues certificates.", "旧 CA 已停止签发。"),
+            _ => ("The old CA was removed.", "旧 CA 已移除。"),
         },
-        EventKind::Compacted => ("History was compacted, to free space.", "已压缩历史版本以释放空间。"),
+        EventKind::Compacted => ("History was compacted to free space.", "已压缩历史版本以释放空间。"),
         EventKind::Defragmented => ("{member} was defragmented.", "已对 {member} 整理碎片。"),
-        EventKind::AlarmDisarmed => ("The alarm {} was disarmed.", "已解除告警 {}。"),
-        EventKind::BackupTaken => ("The snapshot {} is stored.", "快照 {} 已保存。"),
+        EventKind::AlarmDisarmed => ("The {} alarm was disarmed.", "已解除告警 {}。"),
+        EventKind::BackupTaken => ("The snapshot {} was saved.", "快照 {} 已保存。"),
         EventKind::BackupFailed => ("The snapshot {} could not be taken.", "快照 {} 创建失败。"),
-        EventKind::BackupKept => ("The snapshot {} could not be removed.", "快照 {} 删除失败。"),
+        EventKind::BackupKept => ("The snapshot {} could not be deleted.", "快照 {} 删除失败。"),
         EventKind::BackupMissing => ("The snapshot {} is missing from the storage.", "存储中找不到快照 {}。"),
         EventKind::BackupFound => ("The snapshot {} was found again.", "已重新找到快照 {}。"),
-        EventKind::BackupRemoved => ("The snapshot {} was removed.", "快照 {} 已删除。"),
-        EventKind::DrillPassed => ("The snapshot {} passed its restore test.", "快照 {} 已通过恢复验证。"),
-        EventKind::DrillFailed => ("The snapshot {} does not restore.", "快照 {} 未通过恢复验证。"),
+        EventKind::BackupRemoved => ("The snapshot {} was deleted.", "快照 {} 已删除。"),
+        EventKind::DrillPassed => ("The snapshot {} passed its restore test.", "快照 {} 已通过恢复测试。"),
+        EventKind::DrillFailed => ("The snapshot {} failed its restore test.", "快照 {} 未通过恢复测试。"),
         EventKind::Recovery => match RecoveryStep::named(detail) {
             Some(RecoveryStep::Begun) => (
-                "The quorum is lost; the cluster is to continue with {member}.",
-                "法定人数已丢失，将以 {member} 继续。",
+                "Forced recovery started. The cluster will restart from the data of {member}.",
+                "强制恢复已开始，集群将以 {member} 的数据重新启动。",
             ),
-            Some(RecoveryStep::Quarantined) => ("The data of the others was quarantined.", "已隔离其他成员的数据。"),
+            Some(RecoveryStep::Quarantined) => {
+                ("The data of the other members was quarantined.", "已隔离其他成员的数据。")
+            }
             Some(RecoveryStep::Forced) => {
-                ("{member} was started as a cluster of its own.", "已以单成员集群启动 {member}。")
+                ("{member} was started as a single-member cluster.", "已以单成员集群启动 {member}。")
             }
             Some(RecoveryStep::Done) => (
-                "The cluster continues; the other members join again without data.",
+                "The cluster has recovered. The other members will rejoin as new members.",
                 "集群已恢复，其他成员将重新加入。",
             ),
-            _ => ("The recovery is over; nothing was forced.", "恢复已结束，未强制启动。"),
+            _ => ("The recovery stopped without forcing a new cluster.", "恢复已结束，未强制创建新集群。"),
         },
         EventKind::Restore => match RestoreStep::named(detail) {
-            Some(RestoreStep::Begun) => ("A restore begins; clients are not let in.", "恢复开始，入口已关闭。"),
-            Some(RestoreStep::ReplacedKept) => {
-                ("What is replaced was backed up, as far as it can be.", "已备份将被替换的数据（如可备份）。")
+            Some(RestoreStep::Begun) => {
+                ("The restore started. Clients cannot connect until it finishes.", "恢复开始，入口已关闭。")
             }
-            Some(RestoreStep::Data) => ("Members have their data from the snapshot.", "成员的数据已由快照生成。"),
-            _ => ("What is served is what the snapshot holds.", "已核对数据与快照一致。"),
+            Some(RestoreStep::ReplacedKept) => (
+                "The data to be replaced was backed up, if a backup was possible.",
+                "已备份将被替换的数据（如可备份）。",
+            ),
+            Some(RestoreStep::Data) => {
+                ("The members' data was restored from the snapshot.", "成员的数据已由快照生成。")
+            }
+            _ => ("The restored data was verified against the snapshot.", "已核对数据与快照一致。"),
         },
     }
 }
 
 /// What is wrong where a condition does not hold.
 fn condition(language: Language, name: &str) -> &str {
-    let kind = ConditionKind::ALL.into_iter().find(|kind| kind.as_str() == name);
-    kind.map_or(name, |kind| language.of(kind.trouble()))
+    condition_named(name).map_or(name, |kind| language.of(kind.trouble()))
+}
+
+fn condition_named(name: &str) -> Option<ConditionKind> {
+    ConditionKind::ALL.into_iter().find(|kind| kind.as_str() == name)
+}
+
+/// Returns the title of a task type, or the type itself if it has none.
+fn task(language: Language, name: &str) -> &str {
+    language.of(match name {
+        "create_instance" => ["create the instance", "创建实例"],
+        "delete_instance" => ["delete the instance", "删除实例"],
+        "resize_instance" => ["change the number of members", "调整成员数"],
+        "upgrade_instance" => ["upgrade etcd", "升级 etcd"],
+        "modify_configuration" => ["change the configuration", "修改配置"],
+        "modify_attribute" => ["change the instance's attributes", "修改属性"],
+        "recover_instance" => ["recover from quorum loss", "强制恢复"],
+        "restore_remote_snapshot" => ["restore a snapshot", "恢复快照"],
+        "create_snapshot" => ["take a snapshot", "创建快照"],
+        "rotate_credentials" => ["rotate the credentials", "更换凭证"],
+        "enable_internet" => ["turn on public access", "开启公网访问"],
+        "disable_internet" => ["turn off public access", "关闭公网访问"],
+        "restart_members" => ["restart members", "重启成员"],
+        "move_leader" => ["transfer leadership", "转移 Leader"],
+        "defragment_members" => ["defragment members", "整理碎片"],
+        "compact_history" => ["compact the history", "压缩历史版本"],
+        _ => [name, name],
+    })
 }
 
 #[cfg(test)]
@@ -153,6 +198,20 @@ mod tests {
                 assert!(!en.contains('{') && !zh.contains('{') && en != zh, "{en} {zh}");
                 assert!(en.ends_with('.') && zh.ends_with('。'), "{en} {zh}");
             }
+        }
+    }
+
+    #[test]
+    fn messages_use_titles_instead_of_identifiers() {
+        for (kind, detail, expected) in [
+            (EventKind::TaskDone, "restore_remote_snapshot", "Task finished: restore a snapshot."),
+            (EventKind::TaskBegun, "unknown_type", "Task accepted: unknown_type."),
+            (EventKind::ConditionRaised, "Quorum", "The cluster has lost quorum."),
+            (EventKind::ConditionCleared, "Managed", "Resumed automatic repair."),
+            (EventKind::ConditionCleared, "DiskFast", "Resolved: disk latency is high."),
+        ] {
+            let event = Event::new(kind, Timestamp::UNIX_EPOCH).detail(detail);
+            assert_eq!(message(Language::En, &event, ""), expected);
         }
     }
 

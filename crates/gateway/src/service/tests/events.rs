@@ -50,7 +50,7 @@ async fn events_come_newest_first_whoever_reported_them() {
     let down = &events[2];
     assert_eq!((down.event_id.as_str(), down.level.as_str(), down.reason.as_str()), ("c0", "warning", "has ended"));
     assert_eq!((&down.member, down.time.as_str()), (&format!("{id}-etcd-2"), "2023-11-14T22:13:30Z"));
-    assert_eq!(down.message, format!("{id}-etcd-2 does not serve."));
+    assert_eq!(down.message, format!("{id}-etcd-2 is down."));
     assert_eq!(events[3].task_id, bench.task(&id).id);
     let names: std::collections::BTreeSet<_> = events.iter().map(|event| &event.event_id).collect();
     assert_eq!(names.len(), 5);

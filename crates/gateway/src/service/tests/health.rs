@@ -65,7 +65,7 @@ async fn the_worst_of_each_instance_is_reported_in_the_request_s_language() {
         (found.healthy, found.severity.as_str(), found.trouble.as_str())
     };
     assert_eq!(of(&well), (true, "", ""));
-    assert_eq!(of(&unwell), (false, "critical", "the cluster has no quorum"));
+    assert_eq!(of(&unwell), (false, "critical", "the cluster has lost quorum"));
 }
 
 #[tokio::test]

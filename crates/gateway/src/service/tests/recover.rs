@@ -48,7 +48,7 @@ async fn a_dry_run_reports_who_is_left_and_changes_nothing() {
     let (bench, id) = without_quorum(vec![survivor(0, 7), survivor(1, 9)]).await;
     let before = bench.everything().await;
     let answer = bench.ask::<RecoverEtcdInstance>(recover(&id, true)).await.unwrap();
-    assert!(answer.recoverable && answer.reason.contains("member 2 cannot come back"), "{answer:?}");
+    assert!(answer.recoverable && answer.reason.contains("Member 2 cannot come back"), "{answer:?}");
     let left: Vec<_> = answer.survivors.unwrap().into_iter().map(|s| (s.member, s.log_index, s.chosen)).collect();
     assert_eq!(left, [(id.member_name(0), 7, false), (id.member_name(1), 9, true)]);
     assert_eq!(bench.everything().await, before);
@@ -75,7 +75,7 @@ async fn a_recovery_is_a_new_generation_and_a_task_and_ends_the_one_that_cannot_
 async fn what_serves_or_has_no_survivor_is_not_recovered() {
     let (bench, id) = without_quorum(Vec::new()).await;
     let text = refusal(bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await, Code::OperationDenied);
-    assert!(text.contains("no member is left"), "{text}");
+    assert!(text.contains("no member has any data left"), "{text}");
     bench.set_status(&id, &running(3)).await;
     let text = refusal(bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await, Code::OperationDenied);
     assert!(text.contains("nothing to recover"), "{text}");
