@@ -81,7 +81,7 @@ need_cargo() {
         export PATH
         return 0
     fi
-    die "cargo is not there, and cetcd is built with it." \
+    die "cargo is not installed. It is needed to build cetcd." \
         "Install Rust $(sed -n 's/^rust-version *= *"\(.*\)"/\1/p' "$root/Cargo.toml" "$root"/crates/backup/Cargo.toml | sort -V | tail -n 1) or later from https://rustup.rs, then run this again." \
         "etcd's client needs a C compiler too: apt install build-essential, or xcode-select --install."
 }
@@ -96,7 +96,7 @@ data_dir() {
     if [ -d "$dir" ]; then dir=$(cd -- "$dir" && pwd -P); fi
     maker=$(cat -- "$dir/$marker" 2>/dev/null || true)
     if [ "$dir" != "$root/.cetcd" ] && [ -n "$maker" ] && [ "$maker" != "$root" ] && [ -d "$maker" ]; then
-        die "CETCD_DATA_DIR names $dir, which belongs to the checkout $maker; nothing was touched." \
+        die "CETCD_DATA_DIR names $dir, which belongs to the checkout $maker. Nothing was changed." \
             "For the clusters of this checkout: unset CETCD_DATA_DIR. For those: run make in $maker."
     fi
     printf '%s\n' "${dir%/}"
@@ -181,7 +181,7 @@ end_processes() {
         [ -n "$(of_kind "$kind" "$dir")" ] || return 0
         sleep 0.1
     done
-    die "process $(echo "$pids" | tr '\n' ' ')does not end; it may hang in the kernel"
+    die "process $(echo "$pids" | tr '\n' ' ')did not exit; it may be stuck in the kernel"
 }
 
 # ---- HTTP without curl ---------------------------------------------------------------------------------

@@ -272,7 +272,7 @@ def test_the_audit_log_says_who_did_what_by_which_statement_and_is_whole(server,
     log = server.data_dir / "audit.log"
     whole = log.read_text()
     log.write_text(whole.replace(number, "100000000001", 1))
-    assert "does not follow" in cetcd(server, "audit", "verify", code=1)
+    assert "the hash chain is broken" in cetcd(server, "audit", "verify", code=1)
     log.write_text(whole)
     cetcd(server, "access", "user", "delete", "auditor")
 

@@ -41,6 +41,8 @@ def test_a_life_by_the_command_line(server, version, tmp_path):
     assert {"TaskBegun", "ClusterFormed", "TaskDone"} <= {event["Type"] for event in told}, told
     task, = cetcd(server, "tasks", instance, "--output", "json")
     assert (task["TaskType"], task["LifeState"]) == ("create_instance", "done")
+    table = cetcd(server, "tasks", instance)
+    assert "Create instance" in table and "create_instance" not in table
 
     assert "OperationDenied" in cetcd(server, "delete", instance, code=3)
     cetcd(server, "delete", instance, "--unprotect")
@@ -66,14 +68,14 @@ def test_authentication_is_turned_on_and_off_without_a_password_on_the_command_l
 
 def test_a_change_that_failed_is_told_with_its_reason_and_an_exit_code(server, version):
     instance = cetcd(server, "create", "overtaken", "--size", "1", "--version", version).strip()
-    until("the list tells its health", lambda: " well " in cetcd(server, "list"), 20, 0.5)
+    until("the list tells its health", lambda: " healthy " in cetcd(server, "list"), 20, 0.5)
     with ThreadPoolExecutor() as pool:
         resize = pool.submit(cetcd, server, "resize", instance, "3", code=1)
         begun = lambda: cetcd(server, "tasks", instance, "--output", "json")[0]["TaskType"] == "resize_instance"
         until("the resize has begun", begun, 20, 0.1)
         cetcd(server, "delete", instance)
         told = resize.result(30)
-    assert "resize_instance failed" in told and "cancelled because the instance is being deleted" in told and "done after" not in told, told
+    assert 'task "Resize" failed' in told and "cancelled because the instance is being deleted" in told and "done after" not in told, told
 
 
 def test_an_upgrade_without_a_version_goes_as_far_as_one_step_leads(server):
@@ -112,7 +114,7 @@ def test_any_action_can_be_called_with_json(server):
 
 
 def test_a_service_that_is_not_there_is_said_to_be_so(server):
-    assert "no answer from" in cetcd(server, "list", "--endpoint", "http://127.0.0.1:1", code=5)
+    assert "cannot reach the service at" in cetcd(server, "list", "--endpoint", "http://127.0.0.1:1", code=5)
 
 
 @pytest.mark.parametrize("shell", ["bash", "zsh", "fish"])
@@ -159,12 +161,12 @@ def test_an_instance_is_found_by_its_name_unless_two_are_called_so(server, versi
     cetcd(server, "wait", "by-name", "--for", "healthy")
     assert cetcd(server, "get", "by-name", "--output", "json")["InstanceId"] == first
     told = cetcd(server, "status", "by-name")
-    assert told.startswith(f"by-name ({first}) is running") and "nothing is wrong" in told
+    assert told.startswith(f"by-name ({first}) is running") and "No problems found." in told
     assert [one["InstanceId"] for one in cetcd(server, "status", "--output", "json")] == [first]
     cetcd(server, "protect", "by-name")
     assert "protect" in cetcd(server, "delete", "by-name", code=3)
     cetcd(server, "protect", "by-name", "--off")
-    assert "cannot be recovered" in cetcd(server, "recover", "by-name", code=1)
+    assert "cannot recover by-name" in cetcd(server, "recover", "by-name", code=1)
     second = cetcd(server, "create", "by-name", "--size", "1", "--version", version).strip()
     told = cetcd(server, "get", "by-name", code=1)
     assert first in told and second in told

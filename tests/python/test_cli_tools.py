@@ -44,7 +44,7 @@ def test_a_context_names_a_service_without_its_data_directory(server, orders):
     assert cetcd(server, "list", "-o", "name", CETCD_DATA_DIR=None).split() == [orders]
     assert stat.S_IMODE((server.home / "config/cetcd/contexts.toml").stat().st_mode) == 0o600
     assert server.credentials()["TENCENTCLOUD_SECRET_KEY"] not in cetcd(server, "context", "list", "-o", "yaml")
-    assert "no context wrong" in cetcd(server, "list", "--context", "wrong", code=1)
+    assert "context wrong does not exist" in cetcd(server, "list", "--context", "wrong", code=1)
 
 
 def at_terminal(server, command, typed):

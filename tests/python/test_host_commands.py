@@ -85,7 +85,7 @@ def test_a_deleted_instance_is_restored_by_its_last_name(own_server, version, tm
     assert_restored_like_the_original(server, new, tmp_path)
     assert cetcd(server, "snapshot", "list", "renamed", "-o", "name").split() == ["last"]
     cetcd(server, "snapshot", "verify", "renamed", "last")
-    assert "no instance is called orders" in cetcd(server, "snapshot", "verify", "orders", "last", code=1)
+    assert "no instance is named orders" in cetcd(server, "snapshot", "verify", "orders", "last", code=1)
 
     cetcd(server, "snapshot", "create", new, "second")
     cetcd(server, "modify", new, "--name", "renamed")

@@ -60,7 +60,7 @@ def test_a_strangers_process_with_a_members_marker_does_not_keep_it_down(cluster
         member.kill()
         until("the member is started again", lambda: [p for p in member_processes(server, instance).values() if p.pid != member.pid])
         until("clients are served", lambda: writes(endpoint, certificates), 30)
-        assert "is left alone" in server.log.read_text()
+        assert "ignoring a process that has" in server.log.read_text()
 
 
 @needs_own_members
@@ -109,7 +109,7 @@ def test_an_endpoint_process_that_is_stopped_is_replaced_and_reported(cluster):
 
     def raised():
         told = api.extension("DescribeEtcdEvents", {"InstanceId": instance, "Filters": [{"Name": "type", "Values": ["ConditionRaised"]}]})
-        return any("no answer" in event["Reason"] for event in told["Events"] or [])
+        return any("no response" in event["Reason"] for event in told["Events"] or [])
 
     # The condition says it for about a second. Its event is written with it, and stays.
     until("the condition says it", lambda: not health(api, instance)["EndpointServing"]["Holds"] or raised(), 20, 0.05)

@@ -97,7 +97,7 @@ def test_a_control_plane_without_the_master_key_is_refused(three, tmp_path):
     arguments = ["serve", "--data-dir", str(tmp_path / "data"), "--listen", f"127.0.0.1:{free_port()}", "--store", url_of(three.store)]
     assert "master key is missing" in cetcd(three.servers[0], *arguments, code=1)
     (tmp_path / "key").write_bytes(bytes(32))
-    assert "sealed with another key" in cetcd(three.servers[0], *arguments, "--master-key", str(tmp_path / "key"), code=1)
+    assert "encrypted with another master key" in cetcd(three.servers[0], *arguments, "--master-key", str(tmp_path / "key"), code=1)
 
 
 @needs_own_members
@@ -118,7 +118,7 @@ def test_a_store_moves_to_etcd_and_is_lost_there_and_recovered_and_moves_back(ow
         cetcd(server, "store", "migrate", "--store", url_of(store))
         other = Server({"CETCD_STORE_URL": url_of(store), "CETCD_STORE_MASTER_KEY": str(server.data_dir / "master.key")}).start()
         try:
-            assert described(Sdk(other), instance) and "never leads" in other.log_tail(), "the members are not its own"
+            assert described(Sdk(other), instance) and "never becomes the leader" in other.log_tail(), "the members are not its own"
         finally:
             other.stop()
             other.end()

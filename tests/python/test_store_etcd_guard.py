@@ -175,7 +175,7 @@ def test_the_key_of_a_store_in_etcd_is_rotated_once_no_replica_leads(bed):
     assert "was not changed" in cetcd(second, "store", "rotate-key", "--new-key", str(new), code=1, **bed.backups)
     first.stop()
     assert "every other control plane" in output_of(second, "store", "rotate-key", "--new-key", str(new), **bed.backups)
-    assert "sealed with another key" in bed.refusal(first)
+    assert "encrypted with another master key" in bed.refusal(first)
     shutil.copy(new, bed.folder / "master.key")
     for server in (first, second):
         assert "alice" in cetcd(server.start(), "access", "user", "list")

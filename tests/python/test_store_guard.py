@@ -82,7 +82,7 @@ def test_a_lost_master_key_is_not_replaced(killed):
         key.write_bytes(os.urandom(32))
         key.chmod(0o600)
         said = starts_not(server)
-        assert all(word in said for word in (f"{key} is not the one", "cetcd.db", "store recover")), said
+        assert all(word in said for word in (f"{key} is not the key that encrypts", "cetcd.db", "store recover")), said
         key.write_bytes(b"")
         assert f"{key} cannot be used" in starts_not(server)
 

@@ -41,7 +41,7 @@ def test_a_request_and_the_reconciliations_that_follow_are_traced(traced, collec
 def test_a_collector_that_is_away_is_logged_and_the_service_goes_on(traced, collector):
     collector.stop()
     cetcd(traced, "list")
-    until("the log says it", lambda: "traces cannot be posted" in traced.log_tail())
+    until("the log says it", lambda: "cannot send traces" in traced.log_tail())
     cetcd(traced, "list")
 
 

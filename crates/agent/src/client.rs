@@ -178,13 +178,13 @@ impl Remote {
             let answer = answer.map_err(|error| self.unreachable(error))?.to_bytes();
             serde_json::from_slice::<Result<T, Error>>(&answer).map_err(|error| self.unreachable(error))?
         };
-        let late = |_| self.unreachable(format!("nothing came within {} s", longest.as_secs()));
+        let late = |_| self.unreachable(format!("no response within {} s", longest.as_secs()));
         let mut lost = self.lost.subscribe();
         let is_lost = async { while lost.changed().await.is_ok() && lost.borrow().is_none() {} };
         tokio::select! {
             biased;
             result = timeout(longest, result) => result.map_err(late)?,
-            () = is_lost => Err(self.require_heartbeat().err().unwrap_or_else(|| self.unreachable("it was lost for a moment"))),
+            () = is_lost => Err(self.require_heartbeat().err().unwrap_or_else(|| self.unreachable("the connection was briefly lost"))),
         }
     }
 
@@ -224,7 +224,7 @@ impl Remote {
 
     /// Passes on which instances changed, for as long as the agent says so and anything else holds this.
     async fn listen(self: &Arc<Self>, longest: Duration) -> Result<(), Error> {
-        let late = |_| self.unreachable("its heartbeat is missing");
+        let late = |_| self.unreachable("its heartbeat timed out");
         let nothing = Full::default().map_err(|never| match never {}).boxed();
         let mut lines =
             timeout(longest, self.ask(self.request(CHANGES).body(nothing))).await.map_err(late)??.into_body();

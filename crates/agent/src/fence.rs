@@ -53,7 +53,7 @@ impl Fence {
     pub async fn admit(&self, epoch: Option<Epoch>, change: &str) -> Result<RwLockReadGuard<'_, Epoch>, Error> {
         let newest = self.newest.read().await;
         if epoch != Some(*newest) {
-            warn!(change, ?epoch, newest = %*newest, "refused: the caller does not lead");
+            warn!(change, ?epoch, newest = %*newest, "refused a request from a control plane that is not the leader");
             return Err(Error::Fenced { newest: *newest });
         }
         self.note(*newest, change).await;

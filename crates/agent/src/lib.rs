@@ -36,7 +36,7 @@ pub enum Error {
     #[error(transparent)]
     Files(#[from] cetcd_pki::tls::FileError),
     /// Certificates could not be made.
-    #[error("certificates cannot be issued: {0}")]
+    #[error("cannot issue certificates: {0}")]
     Certificates(#[from] cetcd_pki::Error),
 }
 

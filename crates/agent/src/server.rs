@@ -74,7 +74,7 @@ pub async fn serve(
     private.recursive(true).mode(0o700).create(&agent.work_dir).await.map_err(crate::Error::io(doing()))?;
     let files = certificates::files(&agent.certificates);
     let (renew, config) = watch::channel(Arc::new(files.server(&files.read()?)?));
-    info!(listen = ?listener.local_addr().ok(), "the agent serves");
+    info!(listen = ?listener.local_addr().ok(), "the agent is serving");
     let (fence, agent) = (Arc::new(Fence::open(&agent.state_dir)?), Arc::new(agent));
     let service_of = move |certificate: &CertificateDer<'_>| {
         cetcd_pki::common_name(certificate).filter(|name| name == certificates::CALLER)?;
@@ -91,7 +91,7 @@ pub async fn serve(
     while timeout(RELOAD_EVERY, &mut serving).await.is_err() {
         match files.read().and_then(|contents| files.server(&contents)) {
             Ok(config) => drop(renew.send_replace(Arc::new(config))),
-            Err(error) => warn!("the agent keeps the certificates that it has: {error}"),
+            Err(error) => warn!("the agent keeps its current certificates: {error}"),
         }
     }
     Ok(())
@@ -132,19 +132,22 @@ impl Agent {
                 match serde_json::from_slice(&body) {
                     Ok(call) => self.admit(call, &fence, epoch).await.unwrap_or_else(|error| result::<()>(Err(error))),
                     // What it says may quote a key.
-                    Err(_) => refused(StatusCode::BAD_REQUEST, "this agent does not know that call; is it older?"),
+                    Err(_) => refused(
+                        StatusCode::BAD_REQUEST,
+                        "the agent does not support this call; it may be an older release",
+                    ),
                 }
             }
             (&Method::POST, DATA) => match header(&request, MAKE_DATA) {
                 Some(wanted) => result(self.make_data(wanted, request.into_body(), &fence, epoch).await),
-                None => refused(StatusCode::BAD_REQUEST, "it does not say what data is to be made"),
+                None => refused(StatusCode::BAD_REQUEST, "the request does not specify which data to create"),
             },
             (&Method::POST, TEST) => match header(&request, RESTORE_TEST) {
                 Some(test) => result(self.test_restore(&test, request.into_body()).await),
-                None => refused(StatusCode::BAD_REQUEST, "it does not say what the snapshot has to hold"),
+                None => refused(StatusCode::BAD_REQUEST, "the request does not specify the expected snapshot contents"),
             },
             (&Method::GET, CHANGES) => self.changes(),
-            _ => refused(StatusCode::NOT_FOUND, "there is nothing here"),
+            _ => refused(StatusCode::NOT_FOUND, "not found"),
         }
     }
 

@@ -45,8 +45,8 @@ impl Supervisor {
     /// Reads from `dir`, on the member's volume, whether it is meant to run.
     pub fn open(members: Arc<dyn Members>, dir: &Path) -> Arc<Self> {
         let file = dir.join("intent.json");
-        let intent =
-            crate::read_json(&file).inspect_err(|error| warn!("{error}; the member waits for the control plane"));
+        let intent = crate::read_json(&file)
+            .inspect_err(|error| warn!("{error}; the member stays down until the control plane starts it"));
         Arc::new(Self { members, intent: Mutex::new(intent.ok().flatten()), file })
     }
 

@@ -44,7 +44,7 @@ impl From<SnapshotId> for String {
 impl TryFrom<String> for SnapshotId {
     type Error = String;
     fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).ok_or_else(|| format!("{text:?} is not the ID of a snapshot"))
+        Self::parse(&text).ok_or_else(|| format!("{text:?} is not a snapshot ID"))
     }
 }
 

@@ -11,7 +11,7 @@ use crate::SnapshotId;
 #[non_exhaustive]
 pub enum Error {
     /// The setting cannot be understood.
-    #[error("{url:?} is no place for backups: {reason}")]
+    #[error("{url:?} is not a valid backup location: {reason}")]
     Url {
         /// The setting, without what may be secret in it.
         url: String,
@@ -19,7 +19,7 @@ pub enum Error {
         reason: String,
     },
     /// There is no such object.
-    #[error("there is no {path} in the storage of backups")]
+    #[error("{path} does not exist in backup storage")]
     NotFound {
         /// The object.
         path: String,
@@ -41,7 +41,7 @@ pub enum Error {
         id: SnapshotId,
     },
     /// There is a snapshot with that ID.
-    #[error("{instance} has a snapshot {id} already")]
+    #[error("{instance} already has a snapshot {id}")]
     Exists {
         /// The instance.
         instance: InstanceId,
@@ -49,7 +49,7 @@ pub enum Error {
         id: SnapshotId,
     },
     /// The storage does not answer, or not in time, or broke off.
-    #[error("the storage of backups cannot {doing}: {reason}; it is tried again")]
+    #[error("backup storage could not {doing}: {reason}; the operation will be retried")]
     Unavailable {
         /// What was tried, with the object.
         doing: String,
@@ -57,7 +57,7 @@ pub enum Error {
         reason: String,
     },
     /// The storage refuses: the bucket is not there, the credentials are not right, the request is not allowed.
-    #[error("the storage of backups refuses to {doing}: {reason}; check `backup.url` and its credentials")]
+    #[error("backup storage refused to {doing}: {reason}; check `backup.url` and its credentials")]
     Refused {
         /// What was tried, with the object.
         doing: String,
@@ -68,7 +68,7 @@ pub enum Error {
     #[error("{0}")]
     Fenced(String),
     /// The storage, or the disk for temporary files, is full.
-    #[error("there is no space left to {doing}: {reason}; free some, or keep fewer snapshots")]
+    #[error("there is no space left to {doing}: {reason}; free some space, or keep fewer snapshots")]
     Full {
         /// What was tried, with the object.
         doing: String,
@@ -86,7 +86,7 @@ pub enum Error {
         reason: String,
     },
     /// A newer version of this program wrote it.
-    #[error("snapshot {id} of {instance} has the format {format}, which this version does not know")]
+    #[error("snapshot {id} of {instance} has format {format}, which this release of cetcd does not support")]
     Newer {
         /// The instance.
         instance: InstanceId,
@@ -96,10 +96,10 @@ pub enum Error {
         format: u32,
     },
     /// The member did not give a snapshot, or not to its end.
-    #[error("no snapshot could be had: {0}")]
+    #[error("cannot get a snapshot: {0}")]
     Source(#[from] cetcd_etcd::Error),
     /// What the member gave is no whole snapshot. Nothing of it was kept.
-    #[error("what the member sent is no snapshot and was thrown away: {reason}")]
+    #[error("the member sent an invalid snapshot, which was discarded: {reason}")]
     BadSnapshot {
         /// What is wrong with it.
         reason: String,

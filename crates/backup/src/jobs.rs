@@ -33,7 +33,7 @@ impl Place {
             let path = tempfile::Builder::new().prefix(&prefix_of(instance)).tempdir_in(work_dir)?.keep();
             Ok(Self { lock: Some(lock(&path)?), path })
         };
-        make().map_err(Error::io(format!("make a folder in {}", work_dir.display())))
+        make().map_err(Error::io(format!("create a folder in {}", work_dir.display())))
     }
 
     pub fn path(&self) -> &Path {
@@ -45,7 +45,7 @@ impl Place {
         let (path, lock) = (self.path.clone(), self.lock.take());
         let clear = move || clear_locked(&path, lock);
         if let Err(error) = tokio::task::spawn_blocking(clear).await {
-            tracing::warn!(path = %self.path.display(), %error, "the folder of a restore test stays for now");
+            tracing::warn!(path = %self.path.display(), %error, "cannot remove the folder of a restore test");
         }
     }
 }
@@ -66,7 +66,7 @@ impl Drop for Place {
 /// The lock is given back only then: no other process clears the same.
 fn clear_locked(path: &Path, lock: Option<File>) {
     if let Err(error) = clear(path) {
-        tracing::warn!(path = %path.display(), %error, "the folder of a restore test stays for now");
+        tracing::warn!(path = %path.display(), %error, "cannot remove the folder of a restore test");
     }
     drop(lock);
 }
@@ -111,7 +111,7 @@ pub fn end_orphans(root: &Path) -> Result<()> {
         }
         Ok(())
     };
-    end().map_err(Error::io(format!("end what still restores in {}", root.display())))
+    end().map_err(Error::io(format!("stop leftover restore processes in {}", root.display())))
 }
 
 /// Clears the folders in `work_dir` whose names begin with `prefix` and that are `due`; answers how many.

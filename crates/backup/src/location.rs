@@ -51,27 +51,32 @@ impl Location {
             return Ok(Self::Folder(PathBuf::from(url)));
         }
         let (scheme, rest) =
-            url.split_once("://").ok_or_else(|| bad("say file:///folder, s3://bucket or cos://bucket"))?;
+            url.split_once("://").ok_or_else(|| bad("expected file:///folder, s3://bucket or cos://bucket"))?;
         let (place, query) = rest.split_once('?').unwrap_or((rest, ""));
         if place.contains('@') {
-            return Err(bad("credentials go into settings of their own, not into the URL"));
+            return Err(bad(
+                "put credentials in `backup.access_key_id` and `backup.secret_access_key`, not in the URL",
+            ));
         }
         let decode = |text: &str| {
-            percent_decode_str(text).decode_utf8().map(String::from).map_err(|_| bad("it is not UTF-8 when decoded"))
+            percent_decode_str(text)
+                .decode_utf8()
+                .map(String::from)
+                .map_err(|_| bad("it is not valid UTF-8 after decoding"))
         };
         if scheme == "file" {
             let path = decode(place)?;
             if !path.starts_with('/') || !query.is_empty() {
-                return Err(bad("a folder is written file:///with/its/whole/path"));
+                return Err(bad("a folder needs an absolute path, such as file:///var/backups/cetcd"));
             }
             return Ok(Self::Folder(PathBuf::from(path)));
         }
         let (name, prefix) = place.split_once('/').unwrap_or((place, ""));
         let mut options = BTreeMap::new();
         for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-            let (key, value) = pair.split_once('=').ok_or_else(|| bad("its options are name=value"))?;
+            let (key, value) = pair.split_once('=').ok_or_else(|| bad("options must have the form name=value"))?;
             if !OPTIONS.contains(&key) {
-                return Err(bad(&format!("it has no option {key:?}; there are {}", OPTIONS.join(", "))));
+                return Err(bad(&format!("unknown option {key:?}; the options are {}", OPTIONS.join(", "))));
             }
             options.insert(key, decode(value)?);
         }
@@ -84,17 +89,17 @@ impl Location {
             virtual_host: match options.remove("style").as_deref() {
                 None | Some("path") => false,
                 Some("virtual-host") => true,
-                Some(_) => return Err(bad("its style is path or virtual-host")),
+                Some(_) => return Err(bad("style must be path or virtual-host")),
             },
         };
         if bucket.ca_file.as_ref().is_some_and(|file| !file.is_absolute()) {
-            return Err(bad("ca_file is a whole path: /etc/ssl/storage-ca.pem"));
+            return Err(bad("ca_file must be an absolute path, such as /etc/ssl/storage-ca.pem"));
         }
         if bucket.endpoint.as_ref().is_some_and(|url| !url.starts_with("https://") && !url.starts_with("http://")) {
-            return Err(bad("an endpoint begins with https:// or http://"));
+            return Err(bad("endpoint must start with https:// or http://"));
         }
         if bucket.prefix.split('/').any(|part| part == "." || part == "..") {
-            return Err(bad("a prefix has no . and .."));
+            return Err(bad("the prefix must not have . or .. as a segment"));
         }
         bucket.name = checked_name(name).map_err(|reason| bad(&reason))?;
         match scheme {
@@ -103,7 +108,7 @@ impl Location {
                 Err(bad("COS needs a region (or an endpoint): ?region=ap-guangzhou"))
             }
             "cos" => Ok(Self::Cos(bucket)),
-            _ => Err(bad("say file:///folder, s3://bucket or cos://bucket")),
+            _ => Err(bad("expected file:///folder, s3://bucket or cos://bucket")),
         }
     }
 
@@ -167,7 +172,7 @@ fn checked_name(name: &str) -> Result<String, String> {
     if cetcd_core::backup::is_bucket_name(name) {
         return Ok(name.to_owned());
     }
-    Err("a bucket's name is 3 to 63 of a-z, 0-9, `-` and `.`".to_owned())
+    Err("a bucket name must have 3 to 63 characters from a-z, 0-9, `-` and `.`".to_owned())
 }
 
 fn without_secrets(url: &str) -> String {

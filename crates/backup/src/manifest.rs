@@ -151,7 +151,7 @@ pub(crate) fn open<T: DeserializeOwned>(
 ) -> Result<T> {
     let damaged =
         |reason: &str| Error::Damaged { instance: instance.clone(), id: id.clone(), reason: reason.to_owned() };
-    let cut = || damaged("its manifest is cut off");
+    let cut = || damaged("its manifest is truncated");
     let rest = bytes.strip_suffix(b"\n").ok_or_else(cut)?;
     let end = rest.iter().rposition(|byte| *byte == b'\n').ok_or_else(cut)?;
     let (body, tag) = (&rest[..end], &rest[end + 1..]);
@@ -159,7 +159,7 @@ pub(crate) fn open<T: DeserializeOwned>(
     let lower = tag.iter().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     let tag = hex::decode(tag).ok().filter(|_| lower).unwrap_or_default();
     if !key.agrees(purpose, instance, id, body, &tag) {
-        return Err(damaged("its manifest was changed, or is sealed with another key"));
+        return Err(damaged("its manifest was modified, or is encrypted with another key"));
     }
     // It is known by its key, so that what is left to ask is only its age.
     if let Ok(Format { format }) = serde_json::from_slice(body)

@@ -47,7 +47,7 @@ const PIECE: usize = 256 << 10;
 const PIECES: usize = 8;
 
 /// What is wrong with a snapshot that opens.
-pub(crate) const OTHERWISE: &str = "its data are not what its manifest says";
+pub(crate) const OTHERWISE: &str = "its data does not match its manifest";
 
 /// The key, and what it is used for.
 #[derive(Clone)]
@@ -168,7 +168,7 @@ pub(crate) async fn take_in(
         Ok::<_, Error>(stored_bytes)
     };
     let ((), stored_bytes) = tokio::try_join!(feed, write)?;
-    let compressed_bytes = sealing.await.map_err(gone)?.map_err(Error::io("compress and seal a snapshot"))?;
+    let compressed_bytes = sealing.await.map_err(gone)?.map_err(Error::io("compress and encrypt a snapshot"))?;
     let info = checking.await.map_err(gone)?.map_err(|reason| Error::BadSnapshot { reason })?;
     Ok(TakenIn { info, compressed_bytes, stored_bytes })
 }
@@ -180,7 +180,7 @@ fn seal(
     entropy: &dyn Entropy,
 ) -> io::Result<u64> {
     let mut sealing = Sealing::new(&subject.key, &subject.instance, &subject.id, entropy)?;
-    let gone = |_| io::Error::other("the writer has ended");
+    let gone = |_| io::Error::other("the writer stopped");
     while let Some(batch) = batches.blocking_recv() {
         for part in batch {
             sealing.update(&part)?;
@@ -230,7 +230,7 @@ pub(crate) async fn bring_out(
             opening.update(&piece)?;
         }
         if !whole {
-            return Err(Unsealable::Io(io::Error::other("the reader has ended")));
+            return Err(Unsealable::Io(io::Error::other("the reader stopped")));
         }
         opening.finish()?.pass_on(Vec::new()).map_err(Unsealable::Io)
     })?;
@@ -243,7 +243,7 @@ pub(crate) async fn bring_out(
     let _ = to_open.send(Bytes::new()).await;
     drop(to_open);
     let opened = opening.await.map_err(gone)?;
-    let doing = || format!("write the plain snapshot {}", subject.id);
+    let doing = || format!("write the decrypted snapshot {}", subject.id);
     // Where this failed, so did the opening, which had nowhere to go on to.
     writing.await.map_err(gone)?.map_err(Error::io(doing()))?;
     opened.map_err(|error| match error {
@@ -299,7 +299,7 @@ impl Plain {
 }
 
 fn taken_no_more<E>(_: E) -> io::Error {
-    io::Error::other("the disk took no more")
+    io::Error::other("the disk accepted no more data")
 }
 
 impl Write for Plain {

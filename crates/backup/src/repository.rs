@@ -134,7 +134,7 @@ impl Repository {
         self.put(&Part::Manifest.of(&subject.instance, &subject.id), bytes).await?;
         tracing::info!(
             instance = %subject.instance, snapshot = %subject.id, revision = manifest.contents.revision,
-            bytes = manifest.contents.bytes, stored_bytes, "a snapshot is stored"
+            bytes = manifest.contents.bytes, stored_bytes, "stored a snapshot"
         );
         Ok(manifest)
     }
@@ -342,7 +342,7 @@ impl Repository {
             for part in [Part::RestoreTest, Part::Data] {
                 self.store.delete(&part.of(instance, id)).await?;
             }
-            tracing::info!(%instance, snapshot = %id, "removed what was left of an unfinished snapshot");
+            tracing::info!(%instance, snapshot = %id, "removed the leftovers of an unfinished snapshot");
         }
         self.store.sweep(&format!("{instance}/"), before).await?;
         Ok(orphans.into_iter().collect())

@@ -166,7 +166,7 @@ impl RestoreTool {
 /// snapshot. etcd and its tools end with an exit code where they crash.
 pub(crate) fn killed(program: &Path, status: ExitStatus) -> Option<Error> {
     status.signal()?;
-    let reason = io::Error::new(io::ErrorKind::Interrupted, format!("it was ended from outside ({status})"));
+    let reason = io::Error::new(io::ErrorKind::Interrupted, format!("it was killed ({status})"));
     Some(Error::io(format!("run {}", program.display()))(reason))
 }
 
@@ -219,7 +219,7 @@ impl Drop for Removed {
         let path = std::mem::take(&mut self.0);
         let remove = move || {
             if let Err(error) = fs::remove_file(&path) {
-                tracing::warn!(path = %path.display(), %error, "the plain snapshot of a restore stays for now");
+                tracing::warn!(path = %path.display(), %error, "cannot remove the decrypted snapshot after a restore");
             }
         };
         let _ = std::thread::Builder::new().name("backup-used".to_owned()).spawn(remove);

@@ -56,9 +56,9 @@ impl Stream {
 
     /// Seals a chunk, and puts its tag behind it.
     fn seal(&mut self, chunk: &mut Vec<u8>, last: bool) -> io::Result<()> {
-        let nonce = self.nonce(last).ok_or_else(|| io::Error::other("a backup holds at most 256 TiB"))?;
+        let nonce = self.nonce(last).ok_or_else(|| io::Error::other("a backup can be at most 256 TiB"))?;
         let sealed = self.key.seal_in_place_append_tag(nonce, Aad::empty(), chunk);
-        sealed.map_err(|_| io::Error::other("a chunk cannot be sealed"))
+        sealed.map_err(|_| io::Error::other("cannot encrypt a chunk"))
     }
 
     /// Opens a chunk with its tag, and takes that away; `None` where it is not what was sealed.
@@ -206,7 +206,7 @@ impl<W: Write> Opening<W> {
             }
             let Some(stream) = &mut self.stream else {
                 if self.waiting[..MAGIC.len()] != *MAGIC {
-                    return Err(Unsealable::Damaged("its data begin as no backup does"));
+                    return Err(Unsealable::Damaged("its data does not start with a backup header"));
                 }
                 self.stream = Some(Stream::new(&self.key, &self.instance, &self.id, &self.waiting));
                 self.waiting.clear();
@@ -215,7 +215,7 @@ impl<W: Write> Opening<W> {
             let first_of_next = self.waiting.pop();
             stream
                 .open(&mut self.waiting, false)
-                .ok_or(Unsealable::Damaged("its data were changed, or are sealed with another key"))?;
+                .ok_or(Unsealable::Damaged("its data was modified, or is encrypted with another key"))?;
             pass_on(&mut self.zstd, &self.waiting)?;
             self.waiting.clear();
             self.waiting.extend(first_of_next);
@@ -225,10 +225,10 @@ impl<W: Write> Opening<W> {
 
     /// Says that nothing more comes, and answers `W`.
     pub fn finish(mut self) -> Result<W, Unsealable> {
-        let mut stream = self.stream.take().ok_or(Unsealable::Damaged("its data are cut off"))?;
+        let mut stream = self.stream.take().ok_or(Unsealable::Damaged("its data is truncated"))?;
         stream
             .open(&mut self.waiting, true)
-            .ok_or(Unsealable::Damaged("its data were changed, cut off, or are sealed with another key"))?;
+            .ok_or(Unsealable::Damaged("its data was modified or truncated, or is encrypted with another key"))?;
         pass_on(&mut self.zstd, &self.waiting)?;
         self.zstd.flush().map_err(Unsealable::Io)?;
         Ok(self.zstd.into_inner().sink)

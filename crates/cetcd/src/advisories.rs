@@ -30,7 +30,7 @@ pub fn load(versions_dir: &Path) -> Vec<Advisory> {
         read => read.map_err(Into::into).and_then(|text| parse(&text)),
     };
     let mut brought = brought.unwrap_or_else(|error| {
-        tracing::warn!(file = %path.display(), %error, "its advisories are left out; import the bundle again");
+        tracing::warn!(file = %path.display(), %error, "ignoring the advisories in this file; import the bundle again");
         Vec::new()
     });
     brought.retain(|advisory| !carried.contains(advisory));

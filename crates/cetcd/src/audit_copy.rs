@@ -43,7 +43,7 @@ impl AuditCopy {
                 Ok(false) => pause = EVERY,
                 Err(error) => {
                     pause = (pause * 2).clamp(EVERY, LONGEST);
-                    tracing::warn!("the audit log is not copied; it is tried again: {error:#}");
+                    tracing::warn!("cannot forward the audit log; retrying: {error:#}");
                 }
             }
             tokio::select! {
@@ -58,14 +58,14 @@ impl AuditCopy {
         let after = tokio::fs::read_to_string(&self.taken).await.ok().filter(|link| !link.is_empty());
         let log = self.log.clone();
         let next = tokio::task::spawn_blocking(move || pending(&log, after.as_deref(), AT_ONCE)).await?;
-        let Pending { lines, last_link, has_gap } = next.context("the log cannot be read")?;
+        let Pending { lines, last_link, has_gap } = next.context("cannot read the audit log")?;
         let Some(link) = last_link else { return Ok(false) };
         if has_gap {
-            tracing::error!("records have left the audit log before they were copied");
+            tracing::error!("some audit records were rotated out before they were forwarded");
         }
         let body = Bytes::from(format!("[{}]", lines.join(",")));
-        self.post.post(&self.to, body).await.context("`audit.url` does not take it")?;
-        write_private(&self.taken, link.as_bytes()).context("it cannot be remembered what was taken")?;
+        self.post.post(&self.to, body).await.context("the receiver at `audit.url` did not accept the records")?;
+        write_private(&self.taken, link.as_bytes()).context("cannot save the position of the last forwarded record")?;
         Ok(true)
     }
 }

@@ -104,7 +104,7 @@ pub fn import(bundle: &Path, dir: &Path) -> Result<Vec<EtcdVersion>> {
     for version in &versions {
         let (from, to) = (work.path().join(format!("versions/{version}")), dir.join(version.to_string()));
         fs::set_permissions(&from, Permissions::from_mode(0o755))?;
-        fs::rename(from, &to).with_context(|| format!("cannot make {}", to.display()))?;
+        fs::rename(from, &to).with_context(|| format!("cannot create {}", to.display()))?;
     }
     fs::rename(work.path().join(advisories::FILE), dir.join(advisories::FILE))?;
     Ok(versions.into_iter().collect())
@@ -125,17 +125,22 @@ fn unpack(bundle: &Path, to: &Path) -> Result<BTreeSet<EtcdVersion>> {
             ["versions", version, tool] if TOOLS.contains(&tool) => {
                 let version: EtcdVersion = version.parse().map_err(anyhow::Error::msg)?;
                 if let Some(why) = never_offered(&version) {
-                    bail!("it has etcd {version}: {why}");
+                    bail!("the bundle contains etcd {version}, which is not supported: {why}");
                 }
                 fs::create_dir_all(to.join(format!("versions/{version}")))?;
                 found.insert(write(&mut entry, to, &name, 0o755)?);
                 versions.extend((tool == "etcd").then_some(version));
             }
-            _ => bail!("it has {name:?}, which no bundle has; `cetcd versions export` makes one"),
+            _ => bail!(
+                "the file contains the unexpected entry {name:?}, so it is not a bundle. Create one with `cetcd versions export`"
+            ),
         }
     }
-    ensure!(found == listed.lines().map(str::to_owned).collect(), "its files do not match its {SUMS}; copy it again");
-    advisories::parse(&fs::read_to_string(to.join(advisories::FILE)).context("it has no advisories")?)?;
+    ensure!(
+        found == listed.lines().map(str::to_owned).collect(),
+        "the bundle's files do not match its {SUMS}. Copy the bundle again"
+    );
+    advisories::parse(&fs::read_to_string(to.join(advisories::FILE)).context("the bundle contains no advisories")?)?;
     Ok(versions)
 }
 

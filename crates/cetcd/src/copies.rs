@@ -161,7 +161,7 @@ impl Copies {
             Ok(Ok(())) => {}
             Ok(Err(error)) => tracing::warn!("the last changes could not be copied to backup storage: {error}"),
             Err(_) => {
-                tracing::warn!("the last changes could not be copied to backup storage: it did not answer in time");
+                tracing::warn!("the last changes could not be copied to backup storage: the request timed out");
             }
         }
     }

@@ -36,7 +36,7 @@ impl HostSoftware {
         let clear = move || jobs::remove_leftovers(&cleared).and(jobs::end_orphans(&root));
         // What stays costs space until the next start; it is no reason not to serve.
         if let Ok(Err(error)) = tokio::task::spawn_blocking(clear).await {
-            tracing::warn!(%error, "what restores and restore tests left in the data directory stays for now");
+            tracing::warn!(%error, "cannot remove leftover files of restores and restore tests from the data directory");
         }
         Arc::new(Self { installer, arguments, restore_tests })
     }
@@ -85,7 +85,7 @@ impl Software for HostSoftware {
 impl Launcher for HostSoftware {
     fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, String> {
         let found = self.installer.binaries(&spec.run.version);
-        let binaries = found.ok_or_else(|| format!("etcd {} is not installed any more", spec.run.version))?;
+        let binaries = found.ok_or_else(|| format!("etcd {} is no longer installed", spec.run.version))?;
         Ok(CommandLine { program: binaries.etcd, arguments: (self.arguments)(spec, paths) })
     }
 
@@ -108,7 +108,7 @@ impl Launcher for HostSoftware {
     async fn make_data(&self, from: &PlainSnapshot, members: Vec<MemberToMake>) -> Result<(), String> {
         let tool = self.restore_tool(&from.version).await.map_err(|error| error.to_string())?;
         if !tool.bumps() {
-            tracing::warn!(version = %from.version, "this version cannot raise revisions: watchers from before do not notice a restore");
+            tracing::warn!(version = %from.version, "this etcd version cannot bump revisions, so existing watchers will not notice a restore");
         }
         let restored = |MemberToMake { name, new, data }| RestoredMember {
             name,

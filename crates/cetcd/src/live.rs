@@ -56,7 +56,7 @@ impl Live {
             return Ok(None);
         }
         let credentials = self.world.credentials(&instance.id).await.map_err(|error| error.to_string())?;
-        credentials.ok_or_else(|| "its certificates are not made yet".to_owned()).map(Some)
+        credentials.ok_or_else(|| "the instance's certificates have not been issued yet".to_owned()).map(Some)
     }
 
     async fn targets(&self, instance: &Instance, members: &[MemberRecord]) -> Result<Vec<Target>, String> {
@@ -66,7 +66,7 @@ impl Live {
 
     async fn targets_or_none(&self, instance: &Instance, members: &[MemberRecord]) -> Vec<Target> {
         self.targets(instance, members).await.unwrap_or_else(|reason| {
-            tracing::warn!(instance = %instance.id, reason, "its members cannot be asked");
+            tracing::warn!(instance = %instance.id, reason, "cannot query the instance's members");
             Vec::new()
         })
     }
@@ -102,7 +102,7 @@ impl LiveMembers for Live {
 #[async_trait]
 impl LiveClusters for Live {
     async fn log(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, String> {
-        let world = self.world.of(instance).ok_or("its namespace is in none of the `networks`")?;
+        let world = self.world.of(instance).ok_or("the instance's namespace is not in the `networks` setting")?;
         world.members.log(&instance.id, ordinal, range).await.map_err(|error| error.to_string())
     }
 

@@ -26,15 +26,20 @@ const MOST_BYTES: usize = 64 * 1024;
 
 /// Starts the log on standard error. What is gathered is written when the answer is dropped.
 pub fn start(log: &Log) -> Result<Guard> {
-    let filter =
-        EnvFilter::try_new(&log.level).with_context(|| format!("`log.level` {:?} is not a filter", log.level))?;
+    let filter = EnvFilter::try_new(&log.level).with_context(|| {
+        format!(
+            "`log.level` must be a level such as info or debug, or a filter such as info,cetcd=debug (got {:?})",
+            log.level
+        )
+    })?;
     // It logs each failed request without saying which; the runtime reports them.
     let filter = filter.add_directive("kube_client::client::builder=off".parse()?);
     let lines = Lines::default();
-    ensure!(log.traces_percent <= 100, "`log.traces_percent` is {}: it is 0 to 100", log.traces_percent);
+    ensure!(log.traces_percent <= 100, "`log.traces_percent` must be 0 to 100 (got {})", log.traces_percent);
     ensure!(
         cfg!(feature = "otlp") || log.traces_url.is_empty(),
-        "`log.traces_url` is set, and this build sends no traces: take a release, or `cargo build --release --features otlp`"
+        "`log.traces_url` is set, but this build cannot send traces. Use a release binary, or build with `cargo \
+         build --release --features otlp`"
     );
     let plain = fmt::layer().with_writer(lines.clone()).with_target(false);
     let formatted = if log.format == "json" { plain.json().boxed() } else { plain.with_ansi(false).boxed() };

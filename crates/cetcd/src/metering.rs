@@ -63,8 +63,7 @@ impl Meter {
         registry: &mut Registry,
     ) -> Self {
         let metrics = Family::default();
-        let help =
-            "What instances of an account have used since the start of the service: each unit counts once a second";
+        let help = "Resource usage of an account's instances since the service started, in unit-seconds";
         registry.register("cetcd_usage_seconds", help, metrics.clone());
         let observed_at = (clock.now(), Instant::now());
         Self { store, view, clock, months, counted: None, observed_at, metrics }
@@ -75,7 +74,7 @@ impl Meter {
         self.observed_at = (self.clock.now(), Instant::now());
         loop {
             if let Err(error) = self.observe().await {
-                tracing::warn!(%error, "what instances use could not be recorded; it is counted on");
+                tracing::warn!(%error, "cannot record usage; metering continues");
             }
             tokio::select! {
                 () = stop.cancelled() => return,

@@ -123,7 +123,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let cleared = Arc::clone(&backups);
     // What stays costs space until the next start; it is no reason not to serve.
     if let Err(error) = tokio::task::spawn_blocking(move || cleared.clear_work_dir()).await? {
-        tracing::warn!(%error, "what restores left in the data directory stays for now");
+        tracing::warn!(%error, "cannot remove leftover files of restores from the data directory");
     }
     let world = world(&base, Arc::clone(&backups), &mut registry).await?;
     #[cfg(feature = "kubernetes")]
@@ -247,7 +247,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     tokio::join!(copies.finish(), cetcd_backup::store::wait_for_aborts());
     state.close().await?;
     checked?;
-    tracing::info!("stopped; members and endpoints go on");
+    tracing::info!("stopped; members and endpoints keep running");
     Ok(())
 }
 
@@ -271,7 +271,7 @@ async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Ba
     let candidate = matches!(state.backend, Backend::Shared(_)).then(|| election::candidate(&store));
     if candidate.is_some() && settings.backup.url.is_none() {
         tracing::warn!(
-            "backups are kept in this data directory, where no other control plane finds them: set `backup.url`"
+            "backups are stored in this data directory, so other control planes cannot read them; set `backup.url`"
         );
     }
     if candidate.is_some() && !election::has_own_members(&settings, &view) {
@@ -423,7 +423,7 @@ async fn prometheus(
 ) -> Result<PrometheusWorld> {
     let session = Some(own_command(&["exec-session", "--"])?);
     let members = process::members_dir(&base.dir.join("runtime"));
-    let members = members.to_str().context("the data directory's path is not UTF-8")?;
+    let members = members.to_str().context("the path of the data directory must be valid UTF-8")?;
     let proxy = own_command(&["metrics-proxy", "--members", members])?;
     Ok(PrometheusWorld {
         store: base.fenced(),
@@ -454,7 +454,7 @@ async fn guarded(work: impl Future<Output = ()>, stop: CancellationToken) {
     tokio::select! {
         () = stop.cancelled() => {}
         () = work => {
-            tracing::error!("the store was closed under us; stopping");
+            tracing::error!("the store was closed unexpectedly; stopping");
             stop.cancel();
         }
     }

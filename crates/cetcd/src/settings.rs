@@ -18,6 +18,7 @@ mod monitor;
 mod prometheus;
 pub mod record;
 mod recovery;
+mod refusal;
 mod runtime;
 mod store;
 #[cfg(test)]
@@ -170,33 +171,33 @@ impl Default for Settings {
 
 fn check(settings: &Settings) -> Result<()> {
     if settings.regions.is_empty() {
-        bail!("`regions` is empty: name at least one, for example ap-guangzhou");
+        bail!("`regions` must list at least one region, such as ap-guangzhou");
     }
     if let Some(unknown) = settings.offline_actions.iter().find(|name| cetcd_api::find(name).is_none()) {
-        bail!("`offline_actions` names {unknown:?}, which is no action: `cetcd api actions` lists them");
+        bail!("`offline_actions` contains the unknown action {unknown:?}. List the actions with `cetcd api actions`");
     }
     if settings.tls.cert.is_some() != settings.tls.key.is_some() {
-        bail!("`tls.cert` and `tls.key` go together: set both or neither");
+        bail!("`tls.cert` and `tls.key` must be set together");
     }
     if settings.backup.access_key_id.is_some() != settings.backup.secret_access_key.is_some() {
-        bail!("`backup.access_key_id` and `backup.secret_access_key` go together: set both or neither");
+        bail!("`backup.access_key_id` and `backup.secret_access_key` must be set together");
     }
     if !["text", "json"].contains(&settings.log.format.as_str()) {
-        bail!("`log.format` is {:?}: it may be text or json", settings.log.format);
+        bail!("`log.format` must be text or json (got {:?})", settings.log.format);
     }
     let (leaf, authority) = (settings.certificates.leaf_life(), settings.certificates.authority_life());
     let longest = SignedDuration::from_hours(100 * 366 * 24);
     if leaf.is_zero() || authority < leaf || authority > longest {
         bail!(
-            "`certificates`: leaves are valid for at least a day, a CA for at least as long as its leaves and at most \
-             100 years"
+            "`certificates`: leaf certificates must be valid for at least a day. The CA must be valid for at least \
+             as long as they are, and for at most 100 years"
         );
     }
     if !(1..=300).contains(&settings.monitor.interval_seconds) {
-        bail!("`monitor.interval_seconds` is {}: it may be 1 to 300", settings.monitor.interval_seconds);
+        bail!("`monitor.interval_seconds` must be 1 to 300 (got {})", settings.monitor.interval_seconds);
     }
     if settings.limits.connections_per_instance == 0 {
-        bail!("`limits.connections_per_instance` is 0: no client could use an instance");
+        bail!("`limits.connections_per_instance` must be at least 1 (got 0)");
     }
     settings.identity.logins()?;
     settings.charging.charges()?;

@@ -41,7 +41,7 @@ pub struct DataDir {
 impl DataDir {
     /// Makes the directory where there is none, closes it to other users, and keeps other servers out.
     pub fn claim(dir: &Path) -> Result<Self> {
-        private_dir(dir).with_context(|| format!("cannot make the data directory {}", dir.display()))?;
+        private_dir(dir).with_context(|| format!("cannot create the data directory {}", dir.display()))?;
         let path =
             fs::canonicalize(dir).with_context(|| format!("cannot open the data directory {}", dir.display()))?;
         close_to_others(&path)?;
@@ -58,7 +58,7 @@ impl DataDir {
 /// is kept.
 pub fn claim_members(dir: &Path) -> Result<File> {
     let runtime = dir.join("runtime");
-    private_dir(&runtime).with_context(|| format!("cannot make {}", runtime.display()))?;
+    private_dir(&runtime).with_context(|| format!("cannot create {}", runtime.display()))?;
     let path = runtime.join("members.lock");
     let file = fs::OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
     lock(file.with_context(|| format!("cannot open {}", path.display()))?, "`cetcd serve` or `cetcd agent`", dir)
@@ -69,7 +69,7 @@ fn lock(file: File, holder: &str, dir: &Path) -> Result<File> {
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => {
-            bail!("another {holder} uses {}; stop it first, or choose another --data-dir", dir.display())
+            bail!("another {holder} is using {}. Stop it first, or choose another --data-dir", dir.display())
         }
         Err(TryLockError::Error(error)) => Err(error).with_context(|| format!("cannot lock {}", dir.display())),
     }
@@ -84,7 +84,7 @@ fn close_to_others(dir: &Path) -> Result<()> {
     let found = mode(dir)?;
     if found & STICKY != 0 {
         bail!(
-            "{} belongs to everybody (mode {:04o}); choose a directory within it: --data-dir {0}/cetcd",
+            "{} is shared by all users (mode {:04o}). Use a subdirectory: --data-dir {0}/cetcd",
             dir.display(),
             found & 0o7777
         );
@@ -92,20 +92,21 @@ fn close_to_others(dir: &Path) -> Result<()> {
     if found & OTHERS != 0 {
         fs::set_permissions(dir, Permissions::from_mode(found & 0o7700)).with_context(|| {
             format!(
-                "other users can look into {} (mode {:04o}), and it cannot be closed to them: choose a directory of your own",
+                "other users can access {} (mode {:04o}), and its permissions cannot be changed. Choose a directory that you own",
                 dir.display(),
                 found & 0o7777
             )
         })?;
-        tracing::warn!(dir = %dir.display(), "other users could look into the data directory; it is closed to them now");
+        tracing::warn!(dir = %dir.display(), "other users could access the data directory; its permissions have been restricted");
     }
     for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))? {
         let path = entry?.path();
         let found = mode(&path)?;
         let is_file = fs::symlink_metadata(&path)?.is_file();
         if is_file && found & OTHERS != 0 && path.file_name().is_some_and(|name| name != KEY_FILE) {
-            fs::set_permissions(&path, Permissions::from_mode(found & 0o700))
-                .with_context(|| format!("other users can read {}, and it cannot be closed to them", path.display()))?;
+            fs::set_permissions(&path, Permissions::from_mode(found & 0o700)).with_context(|| {
+                format!("other users can read {}, and its permissions cannot be changed", path.display())
+            })?;
         }
     }
     Ok(())
@@ -253,7 +254,7 @@ pub async fn open_unguarded(dir: &Path) -> Result<State> {
     match Embedded::open_present(dir).await {
         Err(Error::Missing { evidence, .. }) if evidence == dir => {
             bail!(
-                "{} is not the data directory of a service; name it with --data-dir, on the service's host",
+                "{} is not a cetcd data directory. Run this command on the service's host, and pass the directory with --data-dir",
                 dir.display()
             )
         }
@@ -264,22 +265,24 @@ pub async fn open_unguarded(dir: &Path) -> Result<State> {
 /// What to do about it, behind what is wrong.
 fn with_way_out(error: Error, dir: &Path) -> anyhow::Error {
     let recover = format!("`cetcd --data-dir {} store recover`", dir.display());
-    let anew = "A new service needs another --data-dir.";
+    let anew = "To start a new service instead, use another --data-dir.";
     let way_out = match &error {
         Error::Missing { .. } | Error::Behind { .. } | Error::Damaged { .. } => {
             format!(
-                "Nothing was changed, and members go on. {recover} brings the store back from its newest copy. {anew}"
+                "Nothing was changed, and members keep running. Run {recover} to restore the store from its newest copy. {anew}"
             )
         }
         Error::KeyMissing { key, .. } => format!(
-            "Nothing was changed, and members go on. Put the key back at {}, or let {recover} look for a copy of it. {anew}",
+            "Nothing was changed, and members keep running. Put the key back at {}, or run {recover} to search for a \
+             copy of it. {anew}",
             key.display()
         ),
         Error::KeyOfAnother { key, .. } => format!(
-            "Nothing was changed, and members go on. Put the store's own key at {}, or let {recover} look for a copy of it. {anew}",
+            "Nothing was changed, and members keep running. Put the store's own key at {}, or run {recover} to \
+             search for a copy of it. {anew}",
             key.display()
         ),
-        Error::KeyFile { .. } => format!("{recover} looks for a copy of it. {anew}"),
+        Error::KeyFile { .. } => format!("Run {recover} to search for a copy of the key. {anew}"),
         _ => return error.into(),
     };
     anyhow!("{}.\n{way_out}", error.with_causes())

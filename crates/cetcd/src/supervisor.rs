@@ -31,7 +31,8 @@ pub async fn warn_of_kill_mode() {
     if !["", "process", "none"].contains(&mode.as_str()) {
         tracing::warn!(
             unit = unit.name,
-            "stopping this unit ends every cluster, since its KillMode is {mode}: set KillMode=process and Delegate=yes"
+            "stopping this unit would kill every cluster, because its KillMode is {mode}; set KillMode=process and \
+             Delegate=yes"
         );
     }
 }

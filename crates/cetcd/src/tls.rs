@@ -77,7 +77,7 @@ impl Presented {
         }
         let key = certified(&pem)?;
         *self.current.write().unwrap_or_else(PoisonError::into_inner) = (pem, Arc::new(key));
-        tracing::info!("the API presents another certificate from now on");
+        tracing::info!("the API now serves a new certificate");
         Ok(true)
     }
 }
@@ -115,13 +115,13 @@ pub async fn keep_current(
             Ok(is_another) => untold |= is_another,
             Err(error) => {
                 trouble =
-                    format!("the API keeps the certificate that it has, since the new one cannot be used: {error:#}");
+                    format!("the API keeps its current certificate, because the new one cannot be used: {error:#}");
             }
         }
         if untold {
             match renewed() {
                 Ok(()) => untold = false,
-                Err(error) => trouble = format!("Prometheus does not know the API's new certificate yet: {error:#}"),
+                Err(error) => trouble = format!("cannot give the API's new certificate to Prometheus yet: {error:#}"),
             }
         }
         if !trouble.is_empty() && trouble != said {
@@ -140,9 +140,11 @@ fn pem(files: Option<&(PathBuf, PathBuf)>, dir: &Path, address: SocketAddr, now:
 }
 
 fn certified((cert, key): &Pem) -> Result<CertifiedKey> {
-    let chain = CertificateDer::pem_slice_iter(cert).collect::<Result<Vec<_>, _>>().context("tls.cert is not PEM")?;
+    let chain = CertificateDer::pem_slice_iter(cert)
+        .collect::<Result<Vec<_>, _>>()
+        .context("tls.cert is not a PEM certificate")?;
     let key = PrivateKeyDer::from_pem_slice(key).context("tls.key is not a PEM private key")?;
-    CertifiedKey::from_der(chain, key, &ring::default_provider()).context("tls.cert and tls.key do not fit together")
+    CertifiedKey::from_der(chain, key, &ring::default_provider()).context("tls.cert and tls.key do not match")
 }
 
 /// The CA and the certificate under `dir`, made where they are missing, near their end, or for another address.
@@ -159,14 +161,15 @@ fn self_made(dir: &Path, address: SocketAddr, now: Timestamp) -> Result<(Vec<u8>
         } else {
             let extended = known.extended(now, CA_LIFE)?;
             write_private(&ca_cert, extended.cert_pem().as_bytes())?;
-            tracing::warn!(ca = %ca_cert.display(), "the API's CA did not hold now, by this machine's clock, and is valid again; give it to clients that verify");
+            tracing::warn!(ca = %ca_cert.display(), "the API's CA was not valid at this machine's current time and has been renewed; give it to clients \
+                 that verify the API");
             extended
         }
     } else {
         let authority = Authority::create("cetcd API", now, CA_LIFE)?;
         write_private(&ca_key, authority.key_pem().as_bytes())?;
         write_private(&ca_cert, authority.cert_pem().as_bytes())?;
-        tracing::info!(ca = %ca_cert.display(), "made a CA for the API; give it to clients that verify");
+        tracing::info!(ca = %ca_cert.display(), "created a CA for the API; give it to clients that verify the API");
         authority
     };
     let mut ips = vec![std::net::IpAddr::from([127, 0, 0, 1])];
@@ -223,7 +226,7 @@ mod tests {
         assert_ne!(first, second);
         // Half of a renewal.
         write(&cert, &folder.path().join("not yet there"));
-        assert!(format!("{:#}", presented.reload().unwrap_err()).contains("do not fit together"));
+        assert!(format!("{:#}", presented.reload().unwrap_err()).contains("tls.cert and tls.key do not match"));
         assert_eq!(shown(), second);
     }
 }

@@ -107,7 +107,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
                 // A leader that transfers leadership drops what followers pass on to it, and their clients wait in vain for seconds.
                 if !world.admin.have_passed_on(&subject.targets(), LONGEST_PASSING_ON).await {
                     let id = &subject.instance.value.id;
-                    tracing::info!(instance = %id, "no answer from every member in time; another becomes the leader all the same");
+                    tracing::info!(instance = %id, "some members did not respond in time; transferring leadership anyway");
                 }
                 Ok(world.admin.move_leader(&from, *id).await?)
             };

@@ -173,7 +173,7 @@ impl Controller {
         let instance = self.view.instance(id);
         let is_there = instance.is_some();
         let Some(world) = instance.map_or_else(|| Some(self.world.clone()), |known| self.world.of(&known.value)) else {
-            tracing::error!(instance = %id, "it is not managed: its namespace is in none of the `networks`; add it, and restart");
+            tracing::error!(instance = %id, "the instance is not managed, because its namespace is not in `networks`; add it and restart the service");
             return;
         };
         let pace =
@@ -205,7 +205,7 @@ impl Controller {
         old.sort_by_key(|task| std::cmp::Reverse(task.updated_at));
         for task in old.into_iter().skip(TASKS_KEPT) {
             if let Err(error) = self.world.store.txn(Txn::new().delete(records::task_key(&task))).await {
-                tracing::warn!(task = task.id, %error, "an old task could not be removed; the next hour tries again");
+                tracing::warn!(task = task.id, %error, "cannot remove an old task; retrying in an hour");
             }
         }
     }
@@ -223,7 +223,7 @@ impl Work for Reconciling {
         match self.reconciler.reconcile().instrument(span).await {
             Ok(outcome) => self.pace.after(&outcome),
             Err(error) => self.pace.after_error(&error, || {
-                tracing::error!(instance = %self.reconciler.id(), %error, "a reconciliation failed; it is done again");
+                tracing::error!(instance = %self.reconciler.id(), %error, "a reconciliation failed; retrying");
             }),
         }
     }
@@ -255,12 +255,13 @@ impl Work for BackingUp {
             Ok(BackupOutcome::Waiting(until)) => {
                 self.pace.reset();
                 let rest = until.map(|until| until.duration_since(self.controller.now()));
-                let rest =
-                    rest.map_or(LONGEST_INTERVAL, |rest| Duration::try_from(rest).unwrap_or_default().min(LONGEST_INTERVAL));
+                let rest = rest.map_or(LONGEST_INTERVAL, |rest| {
+                    Duration::try_from(rest).unwrap_or_default().min(LONGEST_INTERVAL)
+                });
                 Again::Steady(rest)
             }
             Err(error) => self.pace.after_error(&error, || {
-                tracing::warn!(instance = %self.controller.id(), %error, "backups could not be seen to; they are looked at again");
+                tracing::warn!(instance = %self.controller.id(), %error, "cannot reconcile backups; retrying");
             }),
         }
     }

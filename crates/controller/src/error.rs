@@ -13,7 +13,7 @@ pub enum Error {
     #[error(transparent)]
     Store(#[from] cetcd_store::Error),
     /// What was observed could not be recorded.
-    #[error("the state of the instance cannot be recorded: {}", source.with_causes())]
+    #[error("cannot record the state of the instance: {}", source.with_causes())]
     Unrecorded {
         /// The status that it has.
         status: Box<Status>,
@@ -27,7 +27,7 @@ pub enum Error {
     #[error(transparent)]
     Etcd(#[from] cetcd_etcd::Error),
     /// Certificates could not be made.
-    #[error("certificates cannot be issued: {0}")]
+    #[error("cannot issue certificates: {0}")]
     Certificates(#[from] cetcd_pki::Error),
     /// A backup could not be taken, read or removed.
     #[error(transparent)]
@@ -36,7 +36,7 @@ pub enum Error {
     #[error(transparent)]
     Prometheus(#[from] cetcd_prometheus::Error),
     /// The record was written meanwhile; the next reconciliation reads it.
-    #[error("{what} changed while it was being acted upon")]
+    #[error("{what} was changed concurrently")]
     Conflict {
         /// The record.
         what: String,
@@ -54,7 +54,7 @@ pub enum Error {
         subnet: String,
     },
     /// What was restored is not what the snapshot holds.
-    #[error("what was restored from {snapshot} is not what it holds: {reason}")]
+    #[error("the data restored from {snapshot} does not match the snapshot: {reason}")]
     RestoredOtherwise {
         /// The snapshot's name.
         snapshot: String,
@@ -76,7 +76,7 @@ pub enum Error {
         reason: String,
     },
     /// The Prometheus that is to watch an instance does not.
-    #[error("the instance is not watched as it should be: {reason}")]
+    #[error("Prometheus monitoring is not in the desired state yet: {reason}")]
     NotWatched {
         /// Which member, and why.
         reason: String,

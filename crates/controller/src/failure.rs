@@ -48,7 +48,7 @@ mod tests {
 
     fn unanswered() -> Error {
         let address = ([127, 0, 0, 1], 2379).into();
-        cetcd_etcd::Error::NotServing { address, reason: "no answer within 1500 ms".to_owned() }.into()
+        cetcd_etcd::Error::NotServing { address, reason: "no response within 1500 ms".to_owned() }.into()
     }
 
     #[test]
@@ -59,7 +59,7 @@ mod tests {
             assert_eq!(failure.reason(), None);
         }
         failure.note(Err(&unanswered()));
-        assert_eq!(failure.reason(), Some("127.0.0.1:2379 does not serve: no answer within 1500 ms"));
+        assert_eq!(failure.reason(), Some("127.0.0.1:2379 is not serving: no response within 1500 ms"));
     }
 
     #[test]

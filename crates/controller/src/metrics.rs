@@ -13,7 +13,7 @@ use prometheus_client::{
 };
 
 /// The help of a metric that was renamed, under the name that it had.
-pub(crate) const FORMER_NAME: &str = "A former name, which the next release drops: see docs/metrics.md";
+pub(crate) const FORMER_NAME: &str = "Deprecated name, to be removed in the next release: see docs/metrics.md";
 
 /// The controller's metrics. Labels are names of actions and phases, a small, fixed set; and one series an instance
 /// tells when the first of its certificates ends.
@@ -70,13 +70,13 @@ impl Metrics {
     /// Shows the metrics in `registry`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("cetcd_controller");
-        registry.register("actions", "Actions done, by name and outcome", self.actions.clone());
-        registry.register("action_duration_seconds", "How long an action took", self.durations.clone());
+        registry.register("actions", "Controller actions, by name and outcome", self.actions.clone());
+        registry.register("action_duration_seconds", "Duration of controller actions", self.durations.clone());
         registry.register("instances", "Instances, by status", self.instances.clone());
-        let help = "When the first of an instance's certificates ends, Unix time";
+        let help = "Unix time at which the first of an instance's certificates expires";
         registry.register("certificate_end_timestamp_seconds", help, self.certificates.clone());
-        registry.register("reconciliations", "Reconciliations done", self.reconciliations.clone());
-        let help = "How long it took to observe an instance, to plan and to record, before anything was done";
+        registry.register("reconciliations", "Completed reconciliations", self.reconciliations.clone());
+        let help = "Time to observe an instance, plan and record its status, before any action";
         registry.register("observation_duration_seconds", help, self.observations.clone());
         registry.register("turns", FORMER_NAME, self.reconciliations.clone());
         registry.register("look_duration_seconds", FORMER_NAME, self.observations.clone());
@@ -142,7 +142,7 @@ impl Default for TaskMetrics {
 impl TaskMetrics {
     /// Shows the metrics in `registry`.
     pub fn register(&self, registry: &mut Registry) {
-        let help = "How long a task took from its acceptance to its end, by type and state";
+        let help = "Duration of tasks from acceptance to completion, by type and state";
         registry.register("cetcd_task_duration_seconds", help, self.0.clone());
     }
 

@@ -125,7 +125,7 @@ async fn keep(mut controller: BackupController, world: PrometheusWorld, cancel: 
             Ok(PrometheusOutcome::Settled) => STEADY,
             Err(error) if error.is_race() => Duration::ZERO,
             Err(error) => {
-                tracing::warn!(of = controller.name(), %error, "it could not be seen to; it is looked at again");
+                tracing::warn!(of = controller.name(), %error, "cannot reconcile Prometheus; retrying");
                 WAITING
             }
         };

@@ -197,7 +197,7 @@ impl<W: Work> Queue<W> {
         let (mut work, again) = match done {
             Ok((_, done)) => done,
             Err(error) => {
-                tracing::error!(instance = %id, %error, "what is done for an instance was cut off; it begins again in a while");
+                tracing::error!(instance = %id, %error, "work on an instance was interrupted; it will be retried");
                 self.jobs.remove(&id);
                 return Some(id);
             }

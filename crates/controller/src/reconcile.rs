@@ -296,7 +296,7 @@ async fn do_action(
         Err(error) if error.is_race() || error.is_too_early() => {
             tracing::debug!(instance = %id, rule, action = action.name(), %error, "again");
         }
-        Err(error) => tracing::warn!(instance = %id, rule, action = action.name(), %error, "failed; it is tried again"),
+        Err(error) => tracing::warn!(instance = %id, rule, action = action.name(), %error, "failed; retrying"),
     }
     outcome
 }

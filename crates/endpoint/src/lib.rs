@@ -74,7 +74,7 @@ impl Options {
 #[non_exhaustive]
 pub enum Error {
     /// Another process serves the same directory.
-    #[error("another endpoint process serves {}; end it first", dir.display())]
+    #[error("another endpoint process is serving {}; stop it first", dir.display())]
     Locked {
         /// The directory.
         dir: PathBuf,

@@ -243,7 +243,7 @@ async fn listen(
             Ok(())
         }
         Err(error) => {
-            let text = format!("cannot listen at {at}: {error}");
+            let text = format!("cannot listen on {at}: {error}");
             warn!(instance = shared.instance, "{text}");
             Err(text)
         }
@@ -315,7 +315,7 @@ async fn connection(mut client: TcpStream, peer: SocketAddr, place: Place, share
     while !pass_on(&mut client, peer, Usage::new(&place, first), &mut revocations, &shared).await {
         if since.elapsed() >= shared.options.timeout {
             shared.counters.failed.fetch_add(1, Ordering::Relaxed);
-            warn!(instance = shared.instance, %peer, "no backend accepts");
+            warn!(instance = shared.instance, %peer, "no backend accepts connections");
             break;
         }
         tokio::select! {

@@ -36,7 +36,7 @@ pub async fn run(options: Options, shutdown: impl Future<Output = ()>) -> Result
         .recursive(true)
         .mode(0o700)
         .create(&routes)
-        .map_err(Error::io(format!("make {}", routes.display())))?;
+        .map_err(Error::io(format!("create {}", routes.display())))?;
     let _lock = lock(&dir)?;
     sockets::raise_descriptor_limit();
     let mut watch = Watch::new(&routes).map_err(Error::io(format!("watch {}", routes.display())))?;
@@ -44,7 +44,7 @@ pub async fn run(options: Options, shutdown: impl Future<Output = ()>) -> Result
         Server { options, routes: BTreeMap::new(), closing: TaskTracker::new(), news: Arc::default(), written: None };
     let news = Arc::clone(&server.news);
     let mut shutdown = pin!(shutdown);
-    info!(dir = %dir.display(), "the endpoint process serves");
+    info!(dir = %dir.display(), "the endpoint process is serving");
     loop {
         server.follow().await;
         server.report().await;
@@ -52,14 +52,14 @@ pub async fn run(options: Options, shutdown: impl Future<Output = ()>) -> Result
         tokio::select! {
             () = &mut shutdown => break,
             changed = watch.changed() => if let Err(error) = changed {
-                warn!("cannot watch {}: {error}; it is read every {again:?}", routes.display());
+                warn!("cannot watch {}: {error}; polling it every {again:?}", routes.display());
                 tokio::time::sleep(again).await;
             },
             () = news.notified() => {}
             () = tokio::time::sleep(again) => {}
         }
     }
-    info!("the endpoint process ends");
+    info!("the endpoint process is exiting");
     server.close().await;
     Ok(())
 }
@@ -116,7 +116,7 @@ impl Server {
             match route {
                 Ok(route) => self.apply(&instance, route).await,
                 Err(reason) => {
-                    warn!(instance, "the route file cannot be followed: {reason}");
+                    warn!(instance, "cannot apply the route file: {reason}");
                     if let Some(server) = self.routes.get_mut(&instance) {
                         server.reject(reason);
                     }

@@ -75,7 +75,7 @@ pub fn unpack(file: &mut File, folder: &Path) -> Result<(), String> {
         let mut entry = entry.map_err(unreadable)?;
         let path = entry.path().map_err(unreadable)?.into_owned();
         if !path.components().all(|part| matches!(part, Component::Normal(_) | Component::CurDir)) {
-            return Err(format!("its entry {} leaves the archive's folder", path.display()));
+            return Err(format!("its entry {} points outside the archive's folder", path.display()));
         }
         // `etcd-v3.5.16-linux-amd64/etcd`; deeper down there is only documentation.
         let depth = path.components().filter(|part| matches!(part, Component::Normal(_))).count();
@@ -85,7 +85,7 @@ pub fn unpack(file: &mut File, folder: &Path) -> Result<(), String> {
         };
         write_executable(&mut entry, &folder.join(tool)).map_err(unreadable)?;
     }
-    if folder.join(TOOLS[0]).exists() { Ok(()) } else { Err("it holds no etcd".to_owned()) }
+    if folder.join(TOOLS[0]).exists() { Ok(()) } else { Err("it contains no etcd binary".to_owned()) }
 }
 
 fn write_executable(from: &mut impl Read, to: &Path) -> io::Result<()> {

@@ -33,7 +33,7 @@ impl Bulk {
 }
 
 async fn dial(uri: Uri) -> io::Result<TokioIo<BufReader<TcpStream>>> {
-    let address = uri.authority().ok_or_else(|| io::Error::other("an address without a host"))?;
+    let address = uri.authority().ok_or_else(|| io::Error::other("the address has no host"))?;
     let stream = TcpStream::connect(address.as_str()).await?;
     stream.set_nodelay(true)?;
     Ok(TokioIo::new(BufReader::with_capacity(READ, stream)))

@@ -22,10 +22,10 @@ pub type Sum = [u8; 32];
 pub fn never_offered(version: &EtcdVersion) -> Option<&'static str> {
     let line = (version.major, version.minor);
     if line < LINES[0] || line > LINES[1] {
-        Some("this release of cetcd knows etcd 3.3 to 3.7")
+        Some("this release of cetcd supports etcd 3.3 to 3.7")
     } else if line == (3, 5) && version.patch <= 2 {
         // https://github.com/etcd-io/etcd/blob/main/Documentation/postmortems/v3.5-data-inconsistency.md
-        Some("etcd 3.5.0 to 3.5.2 can lose consistency between members when one is killed; 3.5.3 is the first without")
+        Some("etcd 3.5.0 to 3.5.2 can lose consistency between members when one is killed; the bug is fixed in 3.5.3")
     } else if version.suffix.starts_with('-') {
         Some("it is a pre-release")
     } else {

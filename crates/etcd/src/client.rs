@@ -127,7 +127,7 @@ impl LiveAdmin {
             options = options.with_tls(tls.clone());
         }
         // What it says may quote the PEM.
-        let unreadable = "the control plane's certificate, key or CA for it cannot be read";
+        let unreadable = "cannot read the control plane's certificate, key or CA for this member";
         if used_for == Use::Snapshots {
             let bulk = Bulk::to(url(target), tls, self.options.timeout).map_err(|_| unreadable)?;
             let connected = Client::connect_with_balanced_channel([url(target)], Some(options), bulk).await;
@@ -173,8 +173,10 @@ impl LiveAdmin {
                 kept.iter().filter(|((_, address), c)| c.instance == target.instance && *address != target.address);
             of_it.filter(|((used_for, _), _)| *used_for == Use::Probes).map(|((_, address), _)| *address).collect()
         };
-        let mut why =
-            not_serving(target, "it is a learner, and no other member is known that lets anybody in".to_owned());
+        let mut why = not_serving(
+            target,
+            "it is a learner, and no other member is known that can authenticate requests".to_owned(),
+        );
         for address in others {
             let other = Target { address, ..target.clone() };
             let client = self.connect_as(&other, Use::Probes, COMMON_NAME).await;
@@ -223,7 +225,7 @@ impl LiveAdmin {
 }
 
 fn too_slow(longest: Duration) -> String {
-    format!("no answer within {} ms", longest.as_millis())
+    format!("no response within {} ms", longest.as_millis())
 }
 
 #[async_trait]

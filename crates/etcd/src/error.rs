@@ -9,7 +9,7 @@ use cetcd_core::EtcdVersion;
 #[non_exhaustive]
 pub enum Error {
     /// The member does not answer, or not in time.
-    #[error("{address} does not serve: {reason}")]
+    #[error("{address} is not serving: {reason}")]
     NotServing {
         /// Its client address.
         address: SocketAddr,
@@ -17,12 +17,12 @@ pub enum Error {
         reason: String,
     },
     /// No member was named that could be asked.
-    #[error("there is no member to be asked")]
+    #[error("no member is available to query")]
     NoMemberToAsk,
     /// The member does not let the control plane do it.
     #[error(
-        "{address} does not take the control plane for root: {reason}; give the password of its user root with \
-         ModifyEtcdAttribute"
+        "{address} rejected the control plane's login as root: {reason}. Provide the password of the etcd user root \
+         with ModifyEtcdAttribute"
     )]
     NotRoot {
         /// Its client address.
@@ -37,10 +37,10 @@ pub enum Error {
         id: u64,
     },
     /// There is a learner already.
-    #[error("the cluster has as many learners as it takes; promote or remove one first")]
+    #[error("the cluster has the maximum number of learners; promote or remove one first")]
     TooManyLearners,
     /// etcd holds the change for one that would cost the quorum.
-    #[error("etcd refuses to change the members: {reason}; it takes all voters that are up and connected for 5 s")]
+    #[error("etcd refused the membership change: {reason}. All voting members must be up and connected for 5 s")]
     UnsafeReconfiguration {
         /// What etcd said.
         reason: String,
@@ -52,7 +52,7 @@ pub enum Error {
         id: u64,
     },
     /// The member does not lead the cluster.
-    #[error("{address} does not lead its cluster")]
+    #[error("{address} is not the leader of its cluster")]
     NotLeader {
         /// Its client address.
         address: SocketAddr,
@@ -70,13 +70,13 @@ pub enum Error {
         revision: i64,
     },
     /// The member has not seen that revision yet.
-    #[error("revision {revision} is not there yet")]
+    #[error("revision {revision} does not exist yet")]
     FutureRevision {
         /// The revision.
         revision: i64,
     },
     /// There is no user root whose password could be set.
-    #[error("the cluster has no user root; turn auth on, which makes it")]
+    #[error("the cluster has no root user; enable authentication to create it")]
     NoRootUser,
     /// A user was to have a role that does not exist.
     #[error("the cluster has no role {name:?}")]
@@ -85,10 +85,13 @@ pub enum Error {
         name: String,
     },
     /// A CORRUPT alarm is raised: the cluster does nothing but tell and clear its alarms.
-    #[error("the cluster refuses to work since members hold different data; repair them, then disarm its alarm")]
+    #[error(
+        "the cluster rejects requests because its members have inconsistent data; repair them, then disarm the \
+         CORRUPT alarm"
+    )]
     Corrupt,
     /// etcd refused, for another reason.
-    #[error("{address} refuses: {reason}")]
+    #[error("{address} refused the request: {reason}")]
     Refused {
         /// The member's client address.
         address: SocketAddr,
@@ -96,7 +99,7 @@ pub enum Error {
         reason: String,
     },
     /// What the member sent is no whole snapshot. The file was thrown away.
-    #[error("the snapshot from {address} was thrown away: {reason}")]
+    #[error("the snapshot from {address} was discarded: {reason}")]
     BadSnapshot {
         /// The member's client address.
         address: SocketAddr,
@@ -104,7 +107,7 @@ pub enum Error {
         reason: String,
     },
     /// The version must not be run.
-    #[error("etcd {version} is not offered: {why}")]
+    #[error("etcd {version} is not supported: {why}")]
     NeverOffered {
         /// The version.
         version: EtcdVersion,
@@ -113,7 +116,8 @@ pub enum Error {
     },
     /// The version is not there, and downloads are off.
     #[error(
-        "etcd {version} is not installed and downloads are off; run `make versions`, or put its binaries into {}",
+        "etcd {version} is not installed, and downloads are off. Run `cetcd versions import BUNDLE`, or put its \
+         binaries into {}",
         folder.display()
     )]
     NotInstalled {
@@ -124,8 +128,8 @@ pub enum Error {
     },
     /// Nothing tells what the version's archive must hash to.
     #[error(
-        "etcd {version} is not installed and no SHA-256 is known for its {platform} archive; add the sum to the \
-         configuration, or put its binaries into {}",
+        "etcd {version} is not installed, and no SHA-256 is known for its {platform} archive. Add the checksum to \
+         `etcd.sums`, or put its binaries into {}",
         folder.display()
     )]
     NoSum {
@@ -138,8 +142,8 @@ pub enum Error {
     },
     /// The archive could not be fetched.
     #[error(
-        "cannot download {url}: {reason}; where there is no way to it, run `make versions`, or put the binaries of etcd \
-         {version} into {}",
+        "cannot download {url}: {reason}. If this host is offline, run `cetcd versions import BUNDLE`, or put the \
+         binaries of etcd {version} into {}",
         folder.display()
     )]
     Download {
@@ -153,7 +157,7 @@ pub enum Error {
         folder: PathBuf,
     },
     /// The archive is not the one that it should be. Nothing of it was unpacked.
-    #[error("{url} has the SHA-256 {found}, not {expected}; it was thrown away: check where it comes from")]
+    #[error("{url} has the SHA-256 {found}, not {expected}. The download was discarded; check its source")]
     WrongSum {
         /// The archive.
         url: String,
@@ -163,7 +167,7 @@ pub enum Error {
         found: String,
     },
     /// The archive holds no etcd that runs here. Nothing of it was kept.
-    #[error("{url} is no release of etcd {version} for this machine: {reason}")]
+    #[error("{url} is not a release of etcd {version} for this machine: {reason}")]
     BadArchive {
         /// The version.
         version: EtcdVersion,

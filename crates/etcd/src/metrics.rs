@@ -92,13 +92,13 @@ pub async fn exchange(
             .map_err(|error| error.to_string())?;
         let response = sender.send_request(request).await.map_err(|error| innermost(&error))?;
         if response.status() != StatusCode::OK {
-            return Err(format!("it answers {} for {path}", response.status()));
+            return Err(format!("it returned {} for {path}", response.status()));
         }
         let body = Limited::new(response.into_body(), MAX_BYTES)
             .collect()
             .await
             .map_err(|error| format!("its {path} cannot be read: {error}"))?;
-        String::from_utf8(body.to_bytes().into()).map_err(|_| format!("its {path} is no text"))
+        String::from_utf8(body.to_bytes().into()).map_err(|_| format!("its {path} response is not text"))
     };
     // The connection is driven here and not by a task, so that nothing outlives a caller that gives up. It may
     // end first, with the answer complete.
@@ -115,7 +115,7 @@ pub fn tls(credentials: &ClientCredentials) -> Result<ClientConfig, String> {
     let presents =
         Presents { authorities: ca.as_bytes(), certificate: client.cert.as_bytes(), key: client.key.as_bytes() };
     // What the parsers say may quote the PEM.
-    let unreadable = |_| "the control plane's certificate, key or CA for it cannot be read".to_owned();
+    let unreadable = |_| "cannot read the control plane's certificate, key or CA for this member".to_owned();
     let mut config = presents.client().map_err(unreadable)?;
     config.resumption = rustls::client::Resumption::in_memory_sessions(SESSIONS);
     Ok(config)

@@ -155,7 +155,7 @@ fn varint(rest: &mut &[u8]) -> io::Result<u64> {
 }
 
 fn broken() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "its write-ahead log makes no sense")
+    io::Error::new(ErrorKind::InvalidData, "its write-ahead log is corrupt")
 }
 
 #[cfg(test)]

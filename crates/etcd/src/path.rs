@@ -58,7 +58,8 @@ pub fn is_executable(path: &Path) -> bool {
 pub fn version_of(etcd: &Path) -> Result<EtcdVersion, String> {
     let mut command = Command::new(etcd);
     command.arg("--version").env_clear().stdin(Stdio::null()).stdout(Stdio::piped()).stderr(Stdio::null());
-    let mut child = spawn(&mut command).map_err(|error| format!("its etcd does not run here: {error}"))?;
+    let mut child =
+        spawn(&mut command).map_err(|error| format!("its etcd binary does not run on this machine: {error}"))?;
 
     let (sender, receiver) = mpsc::channel();
     let stdout = child.stdout.take().map(|stdout| stdout.take(MAX_VERSION_BYTES));
@@ -72,13 +73,13 @@ pub fn version_of(etcd: &Path) -> Result<EtcdVersion, String> {
     // It has ended or is to end; that it cannot be ended twice is fine.
     let _ = child.kill();
     let _ = child.wait();
-    said.map_err(|_| format!("`etcd --version` did not end within {} s", VERSION_TIMEOUT.as_secs()))?
+    said.map_err(|_| format!("`etcd --version` did not finish within {} s", VERSION_TIMEOUT.as_secs()))?
         .as_deref()
         .unwrap_or_default()
         .lines()
         .find_map(|line| line.strip_prefix("etcd Version:"))
         .and_then(|text| text.trim().parse().ok())
-        .ok_or_else(|| "`etcd --version` does not say a version".to_owned())
+        .ok_or_else(|| "`etcd --version` printed no version".to_owned())
 }
 
 /// Starts a file that may just have been written: another thread that forked meanwhile holds it open for

@@ -140,7 +140,7 @@ impl Session {
             }
             call().await.map_err(|error| Failure::new(address, &error))
         };
-        let too_slow = || format!("no answer within {} ms", limit.as_millis());
+        let too_slow = || format!("no response within {} ms", limit.as_millis());
         tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| Err(Failure::unresponsive(address, too_slow())))
     }
 
@@ -218,8 +218,12 @@ impl Session {
             let options = learner.then(|| MemberAddOptions::new().with_is_learner());
             self.client.cluster_client().member_add([peer_url.to_owned()], options).await
         };
-        let unnamed =
-            || Failure::unresponsive(self.target.address, "it added a member without saying which".to_owned());
+        let unnamed = || {
+            Failure::unresponsive(
+                self.target.address,
+                "it added a member but did not return the member's ID".to_owned(),
+            )
+        };
         match self.ask(CHANGE_TIMEOUT, add).await {
             Ok(added) => Ok(added.member().map(etcd_client::Member::id).ok_or_else(unnamed)?),
             // An earlier try whose answer was lost.

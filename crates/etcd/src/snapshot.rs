@@ -123,16 +123,16 @@ impl SnapshotCheck {
     pub fn finish(self) -> Result<SnapshotInfo, String> {
         let bytes = self.bytes;
         if bytes % PAGE != HASH_BYTES as u64 {
-            return Err(format!("its size of {bytes} bytes is not that of pages and a hash"));
+            return Err(format!("its size of {bytes} bytes is not a whole number of pages plus a hash"));
         }
         let found: [u8; HASH_BYTES] = self.hash.finalize().into();
         if self.last != found {
-            return Err("its SHA-256 is not the one that it ends in".to_owned());
+            return Err("its contents do not match its trailing SHA-256".to_owned());
         }
         let contents = self.database.finish().map_err(|error| match error.kind() {
-            io::ErrorKind::InvalidData => format!("it is no database of etcd: {error}"),
+            io::ErrorKind::InvalidData => format!("it is not an etcd database: {error}"),
             _ => format!(
-                "it cannot be checked, since parts of it cannot be kept in {}: {error}",
+                "it cannot be verified, because temporary files cannot be written to {}: {error}",
                 env::temp_dir().display()
             ),
         })?;
@@ -201,7 +201,7 @@ pub async fn stream(member: Session) -> Result<SnapshotStream> {
         let Some(part) = part else { return Ok(None) };
         let part = Bytes::from_owner(Blob(part));
         let next = tokio::time::timeout(STALL, stream.message());
-        let stalled = |_| bad(format!("nothing more came within {} s", STALL.as_secs()));
+        let stalled = |_| bad(format!("the transfer stalled for {} s", STALL.as_secs()));
         let next = next.await.map_err(stalled)?.map_err(|error| Failure::new(address, &error))?;
         Ok(Some((part, (stream, next, member))))
     });
@@ -224,13 +224,13 @@ pub async fn to_file(member: Session, into: &Path) -> Result<SnapshotInfo> {
         }
     }
     drop(parts);
-    let written = writer.await.map_err(|_| bad("the writer ended early".to_owned()))??;
+    let written = writer.await.map_err(|_| bad("the writer stopped early".to_owned()))??;
 
     let place = into.to_owned();
     // Until here, a caller that is dropped leaves nothing behind: the temporary file goes with its last owner.
     tokio::task::spawn_blocking(move || finish(written, &place))
         .await
-        .map_err(|_| bad("the check ended early".to_owned()))?
+        .map_err(|_| bad("the verification stopped early".to_owned()))?
         .map_err(|error| match error {
             Unfit::Io(error) => error,
             Unfit::Snapshot(reason) => bad(reason),
@@ -270,7 +270,7 @@ impl From<Error> for Unfit {
 fn finish(written: Written, place: &Path) -> Result<SnapshotInfo, Unfit> {
     let Written { file, check } = written;
     let info = check.finish().map_err(Unfit::Snapshot)?;
-    let keeping = || format!("keep the snapshot {}", place.display());
+    let keeping = || format!("save the snapshot {}", place.display());
     file.as_file().sync_all().map_err(Error::io(keeping()))?;
     file.persist(place).map_err(|error| Error::io(keeping())(error.error))?;
     File::open(folder(place)).and_then(|folder| folder.sync_all()).map_err(Error::io(keeping()))?;
@@ -327,7 +327,7 @@ mod tests {
     fn what_hashes_right_but_is_no_database_is_refused() {
         let hash = Sha256::digest([0; 8192]);
         // However the stream is cut.
-        assert!(take(&[&[0; 8192], &hash]).contains("no database"));
-        assert!(take(&[&[0; 8191], &[0], &hash[..7], &hash[7..]]).contains("no database"));
+        assert!(take(&[&[0; 8192], &hash]).contains("not an etcd database"));
+        assert!(take(&[&[0; 8191], &[0], &hash[..7], &hash[7..]]).contains("not an etcd database"));
     }
 }

@@ -208,7 +208,7 @@ impl Options {
         let says = path::version_of(&unpacked.join("etcd")).map_err(bad)?;
         // A vendor's suffix is not in what the binary says.
         if (says.major, says.minor, says.patch) != (version.major, version.minor, version.patch) {
-            return Err(bad(format!("its etcd says that it is {says}")));
+            return Err(bad(format!("its etcd binary reports version {says}")));
         }
         self.put(&unpacked, version)?;
         tracing::info!(%version, "etcd is installed");

@@ -83,7 +83,7 @@ fn a_page_that_is_in_use_and_makes_no_sense_is_seen() {
     file.extend_from_slice(&hash);
     let mut check = SnapshotCheck::default();
     check.update(&file);
-    assert!(check.finish().unwrap_err().contains("no database"));
+    assert!(check.finish().unwrap_err().contains("not an etcd database"));
 }
 
 /// What a client can write into a value so that it looks like a page: by the number that the page has where it comes to

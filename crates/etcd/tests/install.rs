@@ -137,7 +137,7 @@ async fn a_download_that_breaks_off_can_be_tried_again() {
     let (url, _) = serve(body[..body.len() / 2].to_vec(), body.len());
     let error = versions(folder.path(), &url, sum).install(&version()).await.unwrap_err();
     assert!(matches!(error, Error::Download { .. }) && error.is_retryable(), "{error}");
-    assert!(error.to_string().contains("make versions"), "{error}");
+    assert!(error.to_string().contains("cetcd versions import"), "{error}");
     assert_empty(&folder);
 }
 
@@ -153,7 +153,7 @@ async fn an_archive_that_was_cut_short_is_refused() {
 async fn an_archive_that_would_write_elsewhere_is_refused() {
     for name in ["../../etcd", "/tmp/etcd", "etcd-v3.5.16-linux-amd64/../../etcd"] {
         let (folder, error) = failure(archive(&[("a/etcd", ETCD), (name, "evil")])).await;
-        assert!(error.to_string().contains("leaves the archive's folder"), "{error}");
+        assert!(error.to_string().contains("points outside the archive's folder"), "{error}");
         assert_empty(&folder);
     }
 }
@@ -161,9 +161,9 @@ async fn an_archive_that_would_write_elsewhere_is_refused() {
 #[tokio::test]
 async fn an_archive_without_etcd_or_with_another_version_is_refused() {
     let (_, error) = failure(archive(&[("a/etcdctl", ETCD)])).await;
-    assert!(error.to_string().contains("holds no etcd"), "{error}");
+    assert!(error.to_string().contains("contains no etcd binary"), "{error}");
     let (folder, error) = failure(archive(&[("a/etcd", "#!/bin/sh\necho 'etcd Version: 3.5.17'\n")])).await;
-    assert!(error.to_string().contains("says that it is v3.5.17"), "{error}");
+    assert!(error.to_string().contains("reports version v3.5.17"), "{error}");
     assert_empty(&folder);
 }
 
@@ -174,7 +174,7 @@ async fn no_listener_at_the_address_says_what_to_do_instead() {
     let url = format!("http://{}/{{version}}", listener.local_addr().unwrap());
     drop(listener);
     let said = versions(folder.path(), &url, [0; 32]).install(&version()).await.unwrap_err().to_string();
-    assert!(said.contains("make versions") && said.contains("v3.5.16"), "{said}");
+    assert!(said.contains("cetcd versions import") && said.contains("v3.5.16"), "{said}");
 }
 
 #[tokio::test]

@@ -124,7 +124,7 @@ async fn a_frozen_member_is_abandoned_in_time_and_leaks_nothing_and_is_found_aga
     for _ in 0..6 {
         let start = Instant::now();
         let said = admin.probe(&member.target).await.unwrap_err().to_string();
-        assert!(said.ends_with("no answer within 300 ms"), "{said}");
+        assert!(said.ends_with("no response within 300 ms"), "{said}");
         assert!(admin.metrics(&member.target).await.is_err());
         assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
         open.push(established(member.target.address));
@@ -142,7 +142,7 @@ async fn a_member_that_ended_is_noticed_on_the_kept_connection() {
     member.child.kill().unwrap();
     member.child.wait().unwrap();
     let said = admin.probe(&member.target).await.unwrap_err().to_string();
-    assert!(said.contains("does not serve"), "{said}");
+    assert!(said.contains("is not serving"), "{said}");
     let said = admin.probe(&member.target).await.unwrap_err().to_string();
     assert!(said.contains("Connection refused"), "{said}");
 }

@@ -35,7 +35,7 @@ impl Marked {
         let stranger = self.stranger(dir, program);
         if let Some(reason) = &stranger {
             let marker = format_args!("{}={}", self.marker, self.dir.display());
-            warn!(process, pid = self.pid, "a process that carries {marker} is left alone: {reason}");
+            warn!(process, pid = self.pid, "ignoring a process that has {marker} in its environment: {reason}");
         }
         stranger.is_some()
     }

@@ -23,22 +23,25 @@ type AnyError = Box<dyn std::error::Error + Send + Sync>;
 /// Answers a client whose certificate is for the metrics of `allowed`.
 pub async fn answer(request: Request<Incoming>, allowed: &InstanceId, members: &Path) -> Response<Body> {
     let Some((instance, ordinal)) = member_of(request.uri().path()) else {
-        return refusal(StatusCode::NOT_FOUND, "there is only /INSTANCE/ORDINAL/metrics".to_owned());
+        return refusal(StatusCode::NOT_FOUND, "not found; the only path is /INSTANCE/ORDINAL/metrics".to_owned());
     };
     if request.method() != Method::GET {
-        return refusal(StatusCode::METHOD_NOT_ALLOWED, "metrics can only be read: use GET".to_owned());
+        return refusal(StatusCode::METHOD_NOT_ALLOWED, "metrics are read-only; use GET".to_owned());
     }
     if instance != *allowed {
-        return refusal(StatusCode::FORBIDDEN, format!("this certificate is for the metrics of {allowed}"));
+        return refusal(StatusCode::FORBIDDEN, format!("this certificate allows only the metrics of {allowed}"));
     }
     let folder = members.join(instance.as_str()).join(ordinal.to_string());
     let unavailable = |reason: String| {
-        refusal(StatusCode::BAD_GATEWAY, format!("{} serves no metrics: {reason}", instance.member_name(ordinal)))
+        refusal(
+            StatusCode::BAD_GATEWAY,
+            format!("cannot read the metrics of {}: {reason}", instance.member_name(ordinal)),
+        )
     };
     match timeout(ANSWERED_WITHIN, ask(&folder, request.headers())).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(error)) => unavailable(error.to_string()),
-        Err(_) => unavailable(format!("it does not answer within {} s", ANSWERED_WITHIN.as_secs())),
+        Err(_) => unavailable(format!("no response within {} s", ANSWERED_WITHIN.as_secs())),
     }
 }
 

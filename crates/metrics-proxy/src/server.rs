@@ -23,7 +23,7 @@ pub async fn run(options: Options, shutdown: impl Future<Output = ()>) -> Result
     let (config, configs) = watch::channel(Arc::new(files.server(&contents)?));
     let listen = listen(&dir).await?;
     let listener = cetcd_endpoint::listen(listen).map_err(Error::io(format!("listen on {listen}")))?;
-    info!(%listen, "the metrics proxy serves");
+    info!(%listen, "the metrics proxy is serving");
     let members: Arc<Path> = members.into();
     let service_of = move |certificate: &CertificateDer<'_>| {
         let (instance, members) = (Arc::new(instance_of(certificate)?), Arc::clone(&members));
@@ -64,7 +64,7 @@ async fn follow(
     loop {
         refresh.tick().await;
         if let Err(error) = reread() {
-            warn!("it keeps the certificates that it has: {error}");
+            warn!("the metrics proxy keeps its current certificates: {error}");
         }
     }
 }

@@ -10,7 +10,7 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[non_exhaustive]
 pub enum Error {
     /// Not a DNS name that a certificate may have.
-    #[error("{name:?} is not a domain name for a certificate: {reason}")]
+    #[error("{name:?} is not a valid domain name for a certificate: {reason}")]
     InvalidName {
         /// The name.
         name: String,
@@ -18,7 +18,7 @@ pub enum Error {
         reason: &'static str,
     },
     /// Not a common name that a certificate may have.
-    #[error("{name:?} is not a common name for a certificate: {reason}")]
+    #[error("{name:?} is not a valid common name for a certificate: {reason}")]
     InvalidCommonName {
         /// The name.
         name: String,
@@ -29,7 +29,7 @@ pub enum Error {
     #[error("a server or peer certificate needs at least one domain name or IP address")]
     NoNames,
     /// More names and addresses than a certificate should carry.
-    #[error("{count} names and addresses are too many for one certificate, the limit is {limit}")]
+    #[error("a certificate can have at most {limit} names and addresses (got {count})")]
     TooManyNames {
         /// How many there are.
         count: usize,
@@ -37,13 +37,13 @@ pub enum Error {
         limit: usize,
     },
     /// A validity of less than a second, or past what a certificate can say.
-    #[error("a validity of {seconds} s is not possible: at least 1, and an end before the year 9999")]
+    #[error("a certificate must be valid for at least 1 s and expire before the year 9999 (got {seconds} s)")]
     InvalidValidity {
         /// The seconds asked for.
         seconds: i64,
     },
     /// The authority is not valid at the time of issue, so nothing that it issues would be.
-    #[error("the authority is valid from {not_before} to {not_after} only: renew it first")]
+    #[error("the CA is valid only from {not_before} to {not_after}; renew it first")]
     OutsideAuthority {
         /// Its start.
         not_before: Timestamp,
@@ -59,13 +59,13 @@ pub enum Error {
         reason: String,
     },
     /// The certificate is not an authority's.
-    #[error("the certificate is not one of an authority (no CA flag, or it may not sign certificates)")]
+    #[error("the certificate is not a CA certificate (it has no CA flag, or may not sign certificates)")]
     NotAnAuthority,
     /// The key is not the certificate's.
     #[error("the key does not belong to the certificate")]
     KeyMismatch,
     /// Making a key, a number or a signature failed.
-    #[error("cannot make a certificate: {0}")]
+    #[error("cannot create a certificate: {0}")]
     Generate(String),
 }
 

@@ -27,7 +27,7 @@ pub fn check_dns_name(name: &str) -> Result<()> {
             return refused("a label has more than 63 characters");
         }
         if label.contains('*') {
-            return refused("an asterisk may only stand for the whole first label");
+            return refused("an asterisk is allowed only as the whole first label");
         }
         if !label.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
             return refused("only ASCII letters, digits, hyphens and dots are allowed");
@@ -38,7 +38,7 @@ pub fn check_dns_name(name: &str) -> Result<()> {
     }
     // Clients take it for an address and never compare it with domain names.
     if host.rsplit('.').next().is_some_and(|label| label.bytes().all(|byte| byte.is_ascii_digit())) {
-        return refused("its last label is a number: give an IP address as an address");
+        return refused("its last label is a number; list IP addresses as addresses, not as domain names");
     }
     Ok(())
 }

@@ -90,7 +90,7 @@ impl Presents<'_> {
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(self.certificate).collect();
         let chain = chain.map_err(|error| Unusable::of(Part::Certificate)(&error))?;
         // What the parser says may quote the key.
-        let unreadable = |_| Unusable::of(Part::Key)(&"it is no private key in PEM");
+        let unreadable = |_| Unusable::of(Part::Key)(&"it is not a PEM private key");
         Ok((chain, PrivateKeyDer::from_pem_slice(self.key).map_err(unreadable)?))
     }
 }

@@ -11,31 +11,31 @@ pub enum Error {
     #[error(transparent)]
     Runtime(#[from] cetcd_runtime::Error),
     /// There is no binary to run.
-    #[error("no prometheus is on this machine: install it, or say where it is by `prometheus.binary`")]
+    #[error("Prometheus is not installed on this machine; install it, or set `prometheus.binary` to its path")]
     NoBinary,
     /// One that runs elsewhere is not named in the settings any more.
-    #[error("{id} is not among the settings' `prometheus.external`")]
+    #[error("{id} is not listed in the `prometheus.external` setting")]
     Unknown {
         /// Its ID.
         id: String,
     },
     /// Something else listens where the metrics proxy should.
-    #[error("the metrics proxy cannot listen on {address}: something else does")]
+    #[error("the metrics proxy cannot listen on {address}: the address is in use")]
     AddressInUse {
         /// The address.
         address: std::net::SocketAddr,
     },
     /// The system gives no port.
-    #[error("there is no port for the metrics proxy: {source}")]
+    #[error("cannot find a free port for the metrics proxy: {source}")]
     NoAddress {
         /// What the system said.
         source: std::io::Error,
     },
     /// A password could not be hashed.
-    #[error("a password cannot be hashed: {0}")]
+    #[error("cannot hash a password: {0}")]
     Hash(#[from] bcrypt::BcryptError),
     /// It did not answer as it should.
-    #[error("no answer from {url}: {reason}")]
+    #[error("no response from {url}: {reason}")]
     NoAnswer {
         /// What was asked.
         url: String,

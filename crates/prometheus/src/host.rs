@@ -137,7 +137,7 @@ impl ProcessWatchers {
             let client = client_of(external);
             let reloaded = blocking(move || client.reload()).await;
             if let Err(error) = reloaded {
-                tracing::info!(prometheus = %wanted.id, %error, "it was not asked to read its jobs again; its operator has to do so, unless it does by itself");
+                tracing::info!(prometheus = %wanted.id, %error, "could not ask Prometheus to reload its jobs; reload it yourself unless it reloads automatically");
             }
         }
         Ok(!changed.is_empty())
@@ -147,10 +147,10 @@ impl ProcessWatchers {
     async fn ended(&self, id: &PrometheusId) -> Option<String> {
         match self.services.process(id.as_str()) {
             Process::Running | Process::Unknown => None,
-            Process::Absent => Some("it is not started yet".to_owned()),
+            Process::Absent => Some("it has not been started yet".to_owned()),
             Process::Exited { .. } => {
                 let words = self.services.last_words(id.as_str()).await;
-                Some(format!("its process has ended; the last that it said was: {words}"))
+                Some(format!("its process exited; its last output was: {words}"))
             }
         }
     }

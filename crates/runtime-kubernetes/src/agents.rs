@@ -38,7 +38,7 @@ fn host_name(object: &Object) -> String {
 
 impl Agents {
     pub fn new(authority: Authority, leadership: Arc<dyn Leadership>, now: Timestamp) -> Result<Self, Error> {
-        let doing = "make the certificate that agents let in";
+        let doing = "create the client certificate for agents";
         // Its key never leaves this process.
         let own = authority.issue_client(CALLER, now, CA_LIFE).map_err(|error| failed(doing, error))?;
         let presents = Presents {

@@ -46,7 +46,7 @@ struct Tables {
 impl Cache {
     pub fn new(namespaces: &BTreeSet<String>) -> Arc<Self> {
         let all = namespaces.iter().flat_map(|namespace| Kind::OF_INSTANCES.map(|kind| (namespace.clone(), kind)));
-        let unlisted = all.map(|key| (key, "the API server has not answered yet".to_owned())).collect();
+        let unlisted = all.map(|key| (key, "the API server has not responded yet".to_owned())).collect();
         let tables = Mutex::new(Tables { unlisted, ..Tables::default() });
         Arc::new(Self { tables, updated: watch::Sender::new(()), changes: broadcast::Sender::new(KEPT) })
     }
@@ -99,7 +99,7 @@ impl Cache {
                 Ok(Event::Delete(object)) => lock(&self.tables).set(Object::read(kind, object), false),
                 Err(error) => {
                     if !was_failing {
-                        tracing::warn!(namespace, ?kind, %error, "objects of Kubernetes cannot be watched; what was last seen counts");
+                        tracing::warn!(namespace, ?kind, %error, "cannot watch Kubernetes objects; using the last known state");
                     }
                     lock(&self.tables)
                         .unlisted

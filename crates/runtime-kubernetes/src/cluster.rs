@@ -29,7 +29,7 @@ pub struct Cluster {
 
 impl Cluster {
     pub async fn open(options: &Options, stop: &CancellationToken) -> Result<Self, Error> {
-        let doing = "find the API server of Kubernetes (`kubernetes.kubeconfig` says how)";
+        let doing = "find the Kubernetes API server (check `kubernetes.kubeconfig`)";
         let config = match &options.kubeconfig {
             Some(path) => {
                 let file = Kubeconfig::read_from(path).map_err(|error| failed(doing, error))?;
@@ -152,7 +152,7 @@ async fn ask<T>(doing: String, request: impl Future<Output = kube::Result<T>>) -
     match tokio::time::timeout(TIMEOUT, request).await {
         Ok(Ok(answer)) => Ok(answer),
         Ok(Err(kube::Error::Api(status))) => Err(failed(doing, status.message)),
-        Ok(Err(error)) => Err(failed(doing, format!("the API server does not answer: {error}"))),
-        Err(_) => Err(failed(doing, format!("the API server does not answer within {} s", TIMEOUT.as_secs()))),
+        Ok(Err(error)) => Err(failed(doing, format!("the API server is unreachable: {error}"))),
+        Err(_) => Err(failed(doing, format!("the API server did not respond within {} s", TIMEOUT.as_secs()))),
     }
 }

@@ -75,7 +75,7 @@ impl Runtime {
         if present.route() != route {
             let anchor = present
                 .anchor()
-                .ok_or_else(|| failed(format!("change the ConfigMap {}", self.id), "it is not there"))?;
+                .ok_or_else(|| failed(format!("change the ConfigMap {}", self.id), "it does not exist"))?;
             let fields = json!({ "data": { "route": route.as_ref().map(|route| json!(route).to_string()) } });
             let anchor = self.shared.cluster.patch(anchor, None, fields).await?;
             present.insert(anchor);
@@ -108,7 +108,7 @@ impl Endpoints for Runtime {
         let service = self.shared.cluster.apply(&self.manifests(&self.present()?).public(None)).await?;
         let command = format!("kubectl -n {} describe service {}", service.namespace(), service.name());
         public_address(&service).ok_or_else(|| Error::NoPublicAddress {
-            reason: format!("no load balancer has given one yet; see `{command}`"),
+            reason: format!("no load balancer has assigned an address yet; see `{command}`"),
         })
     }
 
@@ -140,7 +140,7 @@ impl Endpoints for Runtime {
         }
         // Clients of a member that ends connect again at once, and must not be sent back to it.
         self.until_propagated().await;
-        Err(failed("pause clients", "a Service cannot; `endpoint = \"proxy\"` can"))
+        Err(failed("pause clients", "a Service cannot pause connections; use `endpoint = \"proxy\"`"))
     }
 
     async fn resume(&self, id: &InstanceId) -> Result<(), Error> {
@@ -165,9 +165,9 @@ impl Endpoints for Runtime {
         let address = present.get(Kind::Service, id.as_str()).and_then(Object::cluster_ip);
         let no_proxy = self.on.endpoint == EndpointKind::Proxy && self.memory().proxies.is_none();
         let trouble = match address {
-            None => Some(format!("the Service {id} is not there")),
+            None => Some(format!("the Service {id} does not exist")),
             Some(_) => no_proxy.then(|| {
-                format!("no proxy serves; see `kubectl -n {} get pods -l cetcd/instance={id}`", self.on.namespace)
+                format!("no proxy pod is ready; see `kubectl -n {} get pods -l cetcd/instance={id}`", self.on.namespace)
             }),
         };
         // One proxy that differs is enough for the route to be given again.
@@ -177,7 +177,7 @@ impl Endpoints for Runtime {
             let given = present.get(Kind::Service, &name(id, "public")).and_then(public_address);
             let serving = given.is_some_and(|given| given.listen == route.listen);
             let error = (!serving).then(|| {
-                format!("the load balancer no longer has {}; close the public address and open it again", route.listen)
+                format!("the load balancer no longer has {}; disable internet access and enable it again", route.listen)
             });
             ObservedPublic { route, serving, error }
         });

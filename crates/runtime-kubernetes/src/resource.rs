@@ -138,7 +138,8 @@ impl Resource<'_> {
                 status["phase"] = json!("updating");
             }
         } else if is_idle && text(&shown["Version"]) != instance.spec.version.to_string() {
-            refusal = Some(format!("the upgrade to {} failed: `cetcd tasks` says why", instance.spec.version));
+            refusal =
+                Some(format!("the upgrade to {} failed; see `cetcd tasks` for the reason", instance.spec.version));
         }
         if is_idle {
             refusal = refusal.or(self.connect(&instance, about, written).await.err());
@@ -159,7 +160,7 @@ impl Resource<'_> {
         // An empty cluster must not take the place of one that a store from an older copy has forgotten.
         if let Some(id) = self.object.json["status"]["instanceId"].as_str() {
             return Err(format!(
-                "the service does not know {id} any more; delete this resource and apply it again for a new instance"
+                "instance {id} no longer exists in the service; delete this resource and apply it again to create a new instance"
             ));
         }
         let mut vpcs = self
@@ -171,7 +172,7 @@ impl Resource<'_> {
             .iter()
             .filter(|vpc| vpc.on_kubernetes().is_some_and(|on| on.namespace == namespace));
         let vpc = vpcs.find(|vpc| spec["vpcId"].is_null() || spec["vpcId"] == vpc.id);
-        let vpc = vpc.ok_or_else(|| format!("`vpcId` names none of the networks of the namespace {namespace}"))?;
+        let vpc = vpc.ok_or_else(|| format!("`vpcId` does not match any network of the namespace {namespace}"))?;
         let subnets = spec
             .get("subnetIds")
             .cloned()
@@ -197,7 +198,7 @@ impl Resource<'_> {
         let owner = json!({ "apiVersion": object.json["apiVersion"], "kind": "EtcdInstance", "name": object.name(), "uid": object.uid() });
         let present = cluster.get(Kind::Secret, object.namespace(), &name).await.map_err(|error| error.to_string())?;
         if present.is_some_and(|secret| secret.json["metadata"]["ownerReferences"][0]["kind"] != owner["kind"]) {
-            return Err(format!("the Secret {name} belongs to something else, and is left as it is"));
+            return Err(format!("the Secret {name} has another owner and was not changed"));
         }
         let metadata = json!({ "name": name, "namespace": object.namespace(), "ownerReferences": [owner] });
         cluster

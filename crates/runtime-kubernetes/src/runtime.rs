@@ -136,7 +136,7 @@ impl Runtime {
         let (present, name) = (self.present()?, name(&self.id, ordinal));
         let claim = present
             .get(Kind::PersistentVolumeClaim, &name)
-            .ok_or_else(|| failed(format!("label the claim {name}"), "it is not there"))?;
+            .ok_or_else(|| failed(format!("label the claim {name}"), "it does not exist"))?;
         // The first time counts: what was quarantined in a recovery is kept until a person removes it.
         let is_news = |(label, _): &(&str, &str)| *label != QUARANTINED_AT || claim.label(label).is_empty();
         let labels: Vec<_> = labels.iter().copied().filter(is_news).collect();
@@ -157,7 +157,7 @@ impl Runtime {
             Verb::Resize(resources, size) => {
                 let fields = json!({ "spec": { "containers": [{ "name": MEMBER, "resources": resources }] } });
                 if let Err(error) = cluster.patch(object, Some("resize"), fields).await {
-                    tracing::info!(instance = %self.id, %error, "the pod is made again with its new resources");
+                    tracing::info!(instance = %self.id, %error, "recreating the pod with its new resources");
                     return cluster.delete(object, false).await;
                 }
                 cluster.patch(object, None, json!({ "metadata": { "annotations": { SIZE: size } } })).await.map(drop)

@@ -31,7 +31,7 @@ impl Drop for Job {
         let (shared, pod) = (Arc::clone(&self.0), self.1.clone());
         tokio::spawn(async move {
             if let Err(error) = shared.cluster.delete(&pod, true).await {
-                tracing::warn!("{error}; it ends by itself within an hour");
+                tracing::warn!("{error}; it will stop by itself within an hour");
             }
         });
     }
@@ -39,7 +39,7 @@ impl Drop for Job {
 
 impl Runtime {
     fn image(&self, version: &EtcdVersion) -> Result<&String, Error> {
-        let reason = format!("there is no image of etcd {version}: name one in `kubernetes.images`");
+        let reason = format!("no image is configured for etcd {version}; add one to `kubernetes.images`");
         self.shared.options.images.get(version).ok_or(Error::Software { reason, retryable: false })
     }
 
@@ -65,7 +65,7 @@ impl Runtime {
         self.present()?
             .pods(MEMBER)
             .find_map(|pod| self.agent(pod.name()).ok())
-            .ok_or_else(|| crate::failed("reach any member", "no agent answers"))
+            .ok_or_else(|| crate::failed("reach any member", "no agent responds"))
     }
 }
 

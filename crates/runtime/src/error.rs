@@ -42,13 +42,13 @@ pub enum Error {
         source: SystemError,
     },
     /// A member was to go on with its data, and there is none: it could vote against what it once promised.
-    #[error("{member} has lost its data; it can only join again as a new member")]
+    #[error("{member} has lost its data and can only rejoin as a new member")]
     NoData {
         /// The member's name.
         member: String,
     },
     /// A member was to go on with its data, and it is not known whether that is there.
-    #[error("{member} is not started, since it may have lost its data, or may not: {doubt}")]
+    #[error("{member} was not started, because it is unknown whether its data is intact: {doubt}")]
     Unreadable {
         /// The member's name.
         member: String,
@@ -56,13 +56,13 @@ pub enum Error {
         doubt: Doubt,
     },
     /// A member's data was to be removed or moved while its process runs.
-    #[error("{member} still runs; stop it before its data is touched")]
+    #[error("{member} is still running; stop it before changing its data")]
     StillRunning {
         /// The member's name.
         member: String,
     },
     /// Data could not be made of a snapshot.
-    #[error("the data of {instance} cannot be made of a snapshot: {reason}")]
+    #[error("cannot restore the data of {instance} from a snapshot: {reason}")]
     Data {
         /// The instance.
         instance: InstanceId,
@@ -78,7 +78,7 @@ pub enum Error {
         retryable: bool,
     },
     /// The agent that runs the members did not answer: what it did is not known.
-    #[error("the agent at {address} does not answer: {reason}")]
+    #[error("the agent at {address} is unreachable: {reason}")]
     Unreachable {
         /// Where it was asked.
         address: String,
@@ -87,8 +87,8 @@ pub enum Error {
     },
     /// An agent has heard from a later leader, or this control plane does not lead. Nothing was done.
     #[error(
-        "the agent obeys the leader of epoch {newest} and later ones. If the metadata store was restored by hand, bring it back \
-         with `cetcd store migrate`, which begins a new epoch"
+        "the agent accepts only leaders of epoch {newest} or later. If the metadata store was restored by hand, run \
+         `cetcd store migrate`, which starts a new epoch"
     )]
     Fenced {
         /// The highest that the agent has seen.

@@ -118,7 +118,7 @@ impl PlainSnapshot {
     /// Removes the file, once it was sent to where the data is.
     pub async fn use_up(&self) {
         if let Err(error) = tokio::fs::remove_file(&self.file).await {
-            tracing::warn!(file = %self.file.display(), %error, "the plain snapshot of a restore stays for now");
+            tracing::warn!(file = %self.file.display(), %error, "cannot remove the decrypted snapshot after a restore");
         }
     }
 }

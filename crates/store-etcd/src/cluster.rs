@@ -44,9 +44,8 @@ impl Cluster {
     pub async fn of(options: &Options) -> Result<Self> {
         let name = options.endpoints.join(",");
         // What the parsers say may quote a key.
-        let unusable = || Error::Unwritable {
-            reason: format!("the addresses `{name}` of etcd, or the certificates for them, cannot be used"),
-        };
+        let unusable =
+            || Error::Unwritable { reason: format!("cannot use the etcd addresses `{name}` or their certificates") };
         // etcd closes connections that are pinged more often than every five seconds.
         let mut connect = ConnectOptions::new()
             .with_connect_timeout(ATTEMPT)
@@ -84,7 +83,7 @@ impl Cluster {
                     }
                     return Ok(answer);
                 }
-                Err(_) => format!("no answer within {} ms", ATTEMPT.as_millis()),
+                Err(_) => format!("no response within {} ms", ATTEMPT.as_millis()),
             };
             // Of many requests that fail together only the first moves on.
             self.moves.send_if_modified(|now| std::mem::replace(now, (*now).max(moves + 1)) == moves);
@@ -124,7 +123,7 @@ impl Cluster {
 
     /// What a refusal is to a caller.
     pub fn refused(&self, error: &etcd_client::Error) -> Error {
-        let reason = format!("etcd at {} refuses: {}", self.name, text(error));
+        let reason = format!("etcd at {} refused the request: {}", self.name, text(error));
         if concerns_all_requests(error) {
             self.is_refusing.store(true, Ordering::Relaxed);
             return self.failed(reason);
@@ -136,13 +135,13 @@ impl Cluster {
     pub fn recovered(&self) {
         self.is_refusing.store(false, Ordering::Relaxed);
         if self.trouble.send_if_modified(|trouble| trouble.take().is_some()) {
-            tracing::info!(store = self.name, "the store takes changes again");
+            tracing::info!(store = self.name, "the store accepts writes again");
         }
     }
 
     fn failed(&self, reason: String) -> Error {
         if self.trouble.borrow().is_none() {
-            tracing::error!(reason, "the store takes no changes; members go on");
+            tracing::error!(reason, "the store does not accept writes; members keep running");
             self.trouble.send_replace(Some(Trouble {
                 reason: reason.clone(),
                 since: Timestamp::now(),

@@ -21,7 +21,7 @@ pub enum Error {
     #[error("lease {0} does not exist (unknown, revoked or expired): grant a new one")]
     LeaseNotFound(LeaseId),
     /// A time to live of zero, or past [`crate::MAX_TTL`].
-    #[error("a lease lives for whole seconds, up to 366 days")]
+    #[error("a lease's TTL must be a whole number of seconds, up to 366 days")]
     InvalidTtl,
     /// The key cannot be stored.
     #[error("invalid key {key:?}: {reason}")]
@@ -46,7 +46,7 @@ pub enum Error {
     Busy,
     /// The disk or the file system takes no writes, the file is no longer the one on disk, or no quorum of etcd answers.
     /// Whether the change was made is unknown.
-    #[error("the store takes no changes: {reason}")]
+    #[error("the store does not accept writes: {reason}")]
     Unwritable {
         /// What is wrong, with paths and the system's error.
         reason: String,
@@ -55,7 +55,7 @@ pub enum Error {
     #[error("nothing is written in a dry run")]
     DryRun,
     /// Only the leader may do that, and this control plane is not, or no longer. Nothing was changed.
-    #[error("this control plane does not lead")]
+    #[error("this control plane is not the leader")]
     NotLeader,
     /// The store is in the middle of a migration, was left by one, or is not fit for one.
     #[error("{0}")]
@@ -68,8 +68,8 @@ pub enum Error {
     Closed,
     /// The database was written by a newer version of this program.
     #[error(
-        "the store {} has schema version {found}, and this release reads up to {supported}: run {release}, which wrote it, or a \
-         later one",
+        "the store {} has schema version {found}, but this release supports only up to {supported}. Run {release}, \
+         which wrote it, or a later one",
         path.display()
     )]
     Schema {
@@ -106,7 +106,8 @@ pub enum Error {
     },
     /// There is no store, but there was one.
     #[error(
-        "the store {} {state}, but {} shows that it held records: an empty one in its place would know none of the instances",
+        "the store {} {state}, but {} shows that it had records. Starting with an empty store would lose track of \
+         all instances",
         path.display(), evidence.display()
     )]
     Missing {
@@ -118,7 +119,7 @@ pub enum Error {
         evidence: PathBuf,
     },
     /// The master key of a store is not there.
-    #[error("the master key {} is missing, and the store {} is sealed with it", key.display(), store.display())]
+    #[error("the master key {} is missing, and the store {} is encrypted with it", key.display(), store.display())]
     KeyMissing {
         /// Where the key belongs.
         key: PathBuf,
@@ -126,7 +127,7 @@ pub enum Error {
         store: PathBuf,
     },
     /// The master key is that of another store.
-    #[error("the master key {} is not the one that the store {} is sealed with", key.display(), store.display())]
+    #[error("the master key {} is not the key that encrypts the store {}", key.display(), store.display())]
     KeyOfAnother {
         /// The key.
         key: PathBuf,
@@ -135,8 +136,8 @@ pub enum Error {
     },
     /// A file of the running store is no longer the one that was opened.
     #[error(
-        "{} was {what} while the store was in use: changes are refused, since they would be lost; restart `cetcd serve`, which says \
-         what to do",
+        "{} was {what} while the store was in use. Writes are refused, because they would be lost. Restart `cetcd \
+         serve` for recovery instructions",
         path.display()
     )]
     Displaced {
@@ -172,7 +173,7 @@ pub enum Error {
         reason: String,
     },
     /// A sealed value does not open: changed, moved to another record, or sealed by another key.
-    #[error("a sealed value does not open: it was changed, moved, or sealed under another master key")]
+    #[error("cannot decrypt a secret: it was modified, moved, or encrypted with another master key")]
     NotAuthentic,
 }
 

@@ -237,7 +237,7 @@ pub enum Loss {
     #[error("the store holds the records of another service. Check `store.url`. {WAY_OUT}")]
     Foreign,
     /// Its master key was rotated.
-    #[error("the store is sealed with another master key. Restart `cetcd serve` with that key in --master-key")]
+    #[error("the store is encrypted with another master key. Restart `cetcd serve` with that key in --master-key")]
     OtherKey,
     /// It is older than a state that was seen before.
     #[error(

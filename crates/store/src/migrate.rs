@@ -32,14 +32,16 @@ pub async fn require_settled(store: &dyn Store) -> Result<()> {
 /// The error for a store that has the key [`UNSETTLED`].
 pub(crate) fn unsettled(why: &Entry) -> Error {
     Error::Migration(match String::from_utf8_lossy(&why.value).as_ref() {
-        why @ (MOVED | INCOMPLETE) => format!("{why}: serve the other store, or run `cetcd store migrate` again"),
+        why @ (MOVED | INCOMPLETE) => {
+            format!("{why}: start the service on the other store, or run `cetcd store migrate` again")
+        }
         why => why.to_owned(),
     })
 }
 
 /// The error for a store that must not be in use, and is.
 pub(crate) fn has_leader() -> Error {
-    Error::Migration("a control plane leads in this store: stop every `cetcd serve` first".to_owned())
+    Error::Migration("a control plane is still the leader of this store; stop every `cetcd serve` first".to_owned())
 }
 
 /// Puts the records of one revision of `from` into `to`, without what has a lease. Answers how many they are.
@@ -68,7 +70,7 @@ pub async fn migrate(from: &dyn Store, to: &dyn Store, now: Timestamp) -> Result
     }
     if !(present.is_empty() || is_resumed || (is_same && mark.is_some())) {
         return Err(Error::Migration(format!(
-            "the target has {} keys, and nothing was changed: name an empty one",
+            "the target store has {} keys, so nothing was changed. Use an empty one",
             present.len()
         )));
     }

@@ -404,7 +404,7 @@ pub async fn secret(store: &dyn Store, sealer: &Sealer, key: &str) -> Result<Opt
 /// Opens a sealed record. What the parser says may quote the text that it read, which is secret: only the fact is reported.
 pub(crate) fn unseal<T: DeserializeOwned>(sealer: &Sealer, key: &str, entry: &Entry, doing: &'static str) -> Result<T> {
     let plain = sealer.open(key, &entry.value)?;
-    let unexpected = |_| Error::Backend { doing, source: "the record is not as expected".into() };
+    let unexpected = |_| Error::Backend { doing, source: "the record has an unexpected format".into() };
     serde_json::from_slice(&plain).map_err(unexpected)
 }
 

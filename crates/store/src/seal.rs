@@ -58,7 +58,7 @@ impl MasterKey {
         bytes.as_slice().try_into().map(Self::from_bytes).map_err(|_| Error::KeyFile {
             path: path.to_owned(),
             reason: format!(
-                "it must have exactly {KEY_BYTES} bytes, as `head -c {KEY_BYTES} /dev/urandom` writes them"
+                "it must have exactly {KEY_BYTES} bytes; generate one with `head -c {KEY_BYTES} /dev/urandom`"
             ),
         })
     }
@@ -87,13 +87,13 @@ impl MasterKey {
         }
         if mode & 0o077 != 0 {
             return Err(refused(format!(
-                "its mode is {mode:04o}, so other users can read or change it: chmod 600 it, and \
-                 consider what it sealed as seen"
+                "its mode is {mode:04o}, so other users can read or change it. Run chmod 600 on it, and treat the \
+                 secrets that it encrypts as exposed"
             )));
         }
         let length = usize::try_from(metadata.len()).unwrap_or(usize::MAX);
         if length != KEY_BYTES {
-            return Err(refused(format!("it has {length} bytes instead of {KEY_BYTES}: bring it back from a copy")));
+            return Err(refused(format!("it has {length} bytes instead of {KEY_BYTES}; restore it from a copy")));
         }
         let mut key = Zeroizing::new([0; KEY_BYTES]);
         file.read_exact(key.as_mut()).map_err(|source| file_error("read", path, source))?;

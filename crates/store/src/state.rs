@@ -79,7 +79,7 @@ impl State {
             if is_key_of(store, &own).await? {
                 MasterKey::load_present(&own)?.save(&key)?;
             } else {
-                tracing::error!(key = %own.display(), "the master key is lost and has no copy: put it back before the service ends");
+                tracing::error!(key = %own.display(), "the master key is lost and has no copy; put it back before the service stops");
             }
         }
         store.copy_to(recover::kept_copy(dir)).await

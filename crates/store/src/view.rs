@@ -147,7 +147,7 @@ impl View {
                 Ok(watch) => return Some(watch),
                 Err(Error::Closed) => return None,
                 Err(error) => {
-                    tracing::error!(%error, "cannot read the store; trying again");
+                    tracing::error!(%error, "cannot read the store; retrying");
                     tokio::time::sleep(Duration::from_millis(500)).await;
                 }
             }
@@ -416,7 +416,7 @@ impl Tables {
         let result = self.try_put(entry);
         if let Err(error) = result {
             // A record that cannot be read hides one thing; it must not take the others away.
-            tracing::error!(key = entry.key, %error, "a record cannot be read and is left out of the view");
+            tracing::error!(key = entry.key, %error, "skipping an unreadable record");
         }
     }
 

@@ -68,13 +68,13 @@ def paused_amid_a_roll(servers, instance):
     before = rolls()
     Sdk(paused).extension("RestartEtcdMembers", {"InstanceId": instance})
     until("the first member was stopped", lambda: rolls() > before, 30, 0.02)
-    ended = paused.log.read_text().count("leads no longer")
+    ended = paused.log.read_text().count("is no longer the leader")
     paused.process.send_signal(signal.SIGSTOP)
     try:
         yield but(servers, paused)
     finally:
         paused.process.send_signal(signal.SIGCONT)
-    until("it has noticed", lambda: paused.log.read_text().count("leads no longer") > ended)
+    until("it has noticed", lambda: paused.log.read_text().count("is no longer the leader") > ended)
 
 
 def expect_ordered(journal):

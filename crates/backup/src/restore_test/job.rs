@@ -108,7 +108,7 @@ async fn ask(
         if error.is_retryable() {
             Ended::NotMade(error.into())
         } else {
-            Ended::Failed(format!("the restored member does not answer: {error}"))
+            Ended::Failed(format!("the restored member does not respond: {error}"))
         }
     };
     let expected = test.revision;
@@ -128,19 +128,19 @@ async fn ask(
         // A page at a time is little; others get their turn.
         tokio::task::yield_now().await;
     }
-    let served = check.finish().map_err(|reason| Ended::Failed(format!("what it serves is no database: {reason}")))?;
+    let served = check.finish().map_err(|reason| Ended::Failed(format!("it serves an invalid database: {reason}")))?;
     result.keys = served.total_keys;
     if test.compaction_pending {
         // The start went on with it: the history that it drops is not what it was.
         return Ok(());
     }
-    compare("what the restored member serves", test, served, &TAKEN_OVER[..1])
+    compare("the data served by the restored member", test, served, &TAKEN_OVER[..1])
 }
 
 /// Compares what a restored member has with what the snapshot had.
 fn compare(what: &str, expected: &RestoreTest, found: SnapshotInfo, buckets: &[&str]) -> Result<(), Ended> {
     let found = Contents::from(found);
-    let failed = |reason: String| Err(Ended::Failed(format!("{what} is not what was stored: {reason}")));
+    let failed = |reason: String| Err(Ended::Failed(format!("{what} differs from the stored snapshot: {reason}")));
     if found.revision < expected.revision {
         return failed(format!("its revision is {}, not {}", found.revision, expected.revision));
     }

@@ -57,7 +57,7 @@ impl TestMember {
         let RestoreTest { instance, version, bytes, .. } = test;
         let (client, peer) = free_ports().map_err(Error::io("find two free ports on loopback"))?;
         let (certificates, credentials) = issue(now)
-            .map_err(|reason| Error::io("make certificates for a restore test")(std::io::Error::other(reason)))?;
+            .map_err(|reason| Error::io("create certificates for a restore test")(std::io::Error::other(reason)))?;
         let paths = paths(place);
         write_files(&paths, &certificates).map_err(Error::io(format!("write to {}", place.display())))?;
         let name = instance.member_name(0);
@@ -127,7 +127,7 @@ impl TestMember {
             if begun.elapsed() > limit {
                 let reason = format!("it took longer than {} s: {error}; {}", limit.as_secs(), tail(&log_path));
                 let late = std::io::Error::new(ErrorKind::TimedOut, reason);
-                return Err(Ended::NotMade(Error::io("see the restored member serve")(late)));
+                return Err(Ended::NotMade(Error::io("get a response from the restored member")(late)));
             }
             if let Ok(ended) = tokio::time::timeout(ASKED_EVERY, child.wait()).await {
                 return Err(self.meaning_of(ended.map_err(Error::io("wait for the restored member"))?));
@@ -148,7 +148,7 @@ impl TestMember {
         if let Some(killed) = killed(&self.program, status) {
             return Ended::NotMade(killed);
         }
-        let reason = format!("the restored member ended ({status}): {}", tail(&self.place.join("etcd.log")));
+        let reason = format!("the restored member exited ({status}): {}", tail(&self.place.join("etcd.log")));
         match MACHINE_FAULTS.iter().find(|(words, _)| reason.contains(words)) {
             Some((_, kind)) => {
                 Ended::NotMade(Error::io("run the member of a restore test")(std::io::Error::new(*kind, reason)))

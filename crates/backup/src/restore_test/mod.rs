@@ -96,10 +96,10 @@ impl Repository {
         let (passed, ms) = (result.passed(), result.total_ms());
         match &result.outcome {
             RestoreTestOutcome::Passed => {
-                tracing::info!(%instance, snapshot = %id, passed, ms, "a restore test has ended");
+                tracing::info!(%instance, snapshot = %id, passed, ms, "a restore test finished");
             }
             RestoreTestOutcome::Failed(reason) => {
-                tracing::error!(%instance, snapshot = %id, passed, %reason, "a snapshot does not restore");
+                tracing::error!(%instance, snapshot = %id, passed, %reason, "a snapshot failed its restore test");
             }
         }
         Ok(result)

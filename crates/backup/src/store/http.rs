@@ -109,7 +109,7 @@ fn roots(bucket: &Bucket) -> io::Result<(RootCertStore, Vec<CertificateDer<'stat
     let is_plain = bucket.endpoint.as_ref().is_some_and(|endpoint| endpoint.starts_with("http://"));
     if roots.is_empty() && !is_plain {
         return Err(io::Error::other(
-            "this machine has no trusted CA certificates: install the package ca-certificates, or give it ca_file",
+            "this machine has no trusted CA certificates; install the ca-certificates package, or add ca_file to the URL",
         ));
     }
     Ok((roots, trusted))
@@ -128,7 +128,7 @@ impl HttpTransport for Transport {
             parts.headers.get(http::header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
         let pieces = body
             .into_data_stream()
-            .map(|piece| piece.map(Buffer::from).map_err(|error| broken("read an answer", &error)));
+            .map(|piece| piece.map(Buffer::from).map_err(|error| broken("read a response", &error)));
         // An answer to HEAD says how long it would be.
         Ok(Response::from_parts(parts, HttpBody::new(SyncStream::new(pieces), length.filter(|_| !is_head))))
     }

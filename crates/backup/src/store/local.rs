@@ -98,7 +98,7 @@ impl ObjectStore for LocalStore {
 
     async fn stat(&self, name: &str) -> Result<ObjectInfo> {
         let path = self.path(name)?;
-        let (doing, of, missing) = (format!("look at {}", path.display()), name.to_owned(), name.to_owned());
+        let (doing, of, missing) = (format!("check {}", path.display()), name.to_owned(), name.to_owned());
         let check = move || absent_is_none(fs::metadata(&path))?.map(|metadata| info(of, &metadata)).transpose();
         blocking(doing, check).await?.ok_or(Error::NotFound { path: missing })
     }
@@ -121,7 +121,7 @@ impl ObjectStore for LocalStore {
         })
         .await?;
         if listed.len() > MOST_LISTED {
-            return Err(Error::Refused { doing, reason: format!("it holds more than {MOST_LISTED} objects") });
+            return Err(Error::Refused { doing, reason: format!("it contains more than {MOST_LISTED} objects") });
         }
         Ok(listed)
     }

@@ -119,5 +119,8 @@ pub(crate) fn checked(name: &str) -> Result<&str> {
     if name.len() <= 512 && name.split('/').all(good) {
         return Ok(name);
     }
-    Err(Error::Refused { doing: format!("name an object {name:?}"), reason: "it is no name of an object".to_owned() })
+    Err(Error::Refused {
+        doing: format!("name an object {name:?}"),
+        reason: "it is not a valid object name".to_owned(),
+    })
 }

@@ -60,9 +60,9 @@ where
         let (mut tcp, proxy) = (self.tcp.clone(), self.rules.intercept(&to));
         async move {
             let Some(proxy) = proxy else { return Ok(Wire::new(tcp.call(to).await?, false)) };
-            let failed = |error: Failure| -> Failure { format!("by the proxy {}: {error}", proxy.uri()).into() };
+            let failed = |error: Failure| -> Failure { format!("through the proxy {}: {error}", proxy.uri()).into() };
             if proxy.uri().scheme() != Some(&Scheme::HTTP) {
-                return Err(failed("only proxies at http:// are known".into()));
+                return Err(failed("only http:// proxies are supported".into()));
             }
             if is_plain(&to) {
                 let reached = tcp.call(proxy.uri().clone()).await.map_err(|error| failed(error.into()))?;

@@ -66,7 +66,8 @@ impl RemoteStore {
     /// clients of the service that this is part of.
     pub fn cos(bucket: &Bucket, credentials: Option<&Credentials>) -> Result<Self> {
         let bad = |reason: &str| Error::Url { url: bucket.name.clone(), reason: reason.to_owned() };
-        let credentials = credentials.ok_or_else(|| bad("COS needs `backup.access_key_id` and its secret"))?;
+        let credentials =
+            credentials.ok_or_else(|| bad("COS needs `backup.access_key_id` and `backup.secret_access_key`"))?;
         let endpoint = match (&bucket.endpoint, &bucket.region) {
             (Some(endpoint), _) => endpoint.clone(),
             (None, Some(region)) => format!("https://cos.{region}.myqcloud.com"),
@@ -144,7 +145,7 @@ impl ObjectStore for RemoteStore {
     }
 
     async fn stat(&self, name: &str) -> Result<ObjectInfo> {
-        let doing = format!("look at {}", checked(name)?);
+        let doing = format!("check {}", checked(name)?);
         match self.operator.stat(name).await {
             Ok(metadata) => info(name.to_owned(), &metadata, &doing),
             Err(error) if is_not_found(&error) => Err(Error::NotFound { path: name.to_owned() }),
@@ -164,7 +165,7 @@ impl ObjectStore for RemoteStore {
                 found.push(info(entry.path().to_owned(), entry.metadata(), &doing)?);
             }
             if found.len() > MOST_LISTED {
-                return Err(Error::Refused { doing, reason: format!("it holds more than {MOST_LISTED} objects") });
+                return Err(Error::Refused { doing, reason: format!("it contains more than {MOST_LISTED} objects") });
             }
         }
         found.sort_by(|a, b| a.name.cmp(&b.name));
@@ -236,14 +237,16 @@ impl Upload {
         if self.writer.abort().await.is_err()
             && let Err(error) = self.uploads.sweep(&self.name, Timestamp::MAX).await
         {
-            tracing::warn!(object = self.name, %error, "cannot abort an upload; it takes space until it is swept");
+            tracing::warn!(object = self.name, %error, "cannot abort an upload; it uses space until the next cleanup");
         }
     }
 }
 
 fn info(name: String, metadata: &opendal::Metadata, doing: &str) -> Result<ObjectInfo> {
-    let untold =
-        || Error::Refused { doing: doing.to_owned(), reason: "it does not tell when it was written".to_owned() };
+    let untold = || Error::Refused {
+        doing: doing.to_owned(),
+        reason: "the storage did not report its modification time".to_owned(),
+    };
     let modified_at = metadata.last_modified().ok_or_else(untold)?.into();
     Ok(ObjectInfo { name, bytes: metadata.content_length(), modified_at })
 }

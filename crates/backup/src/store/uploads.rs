@@ -42,7 +42,7 @@ pub(super) fn spawn_abort(abort: impl Future<Output = ()> + Send + 'static) {
 /// Waits up to five seconds for dropped uploads to be aborted. Call it before the process exits.
 pub async fn wait_for_aborts() {
     if tokio::time::timeout(Duration::from_secs(5), ABORTS.closed()).await.is_err() {
-        tracing::warn!("an unfinished upload could not be aborted in time; it is swept later");
+        tracing::warn!("timed out aborting an unfinished upload; the next cleanup removes it");
     }
 }
 

@@ -57,9 +57,12 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Fo
     match command {
         Accounts::Create { name } => {
             let new = users::create_account(store, sealer, &name, SystemClock.now()).await;
-            let new = new.context("no account was made")?;
+            let new = new.context("the account was not created")?;
             show(format, &new)?;
-            inform!("made the account {} with a key pair; the secret is not shown again", new.account);
+            inform!(
+                "Created account {} with a key pair. Save the secret key now. It will not be shown again.",
+                new.account
+            );
         }
         Accounts::List => {
             let all = users::list_accounts(store).await?;
@@ -83,5 +86,5 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Fo
 fn sources(sources: &Sources) -> String {
     let list = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect::<Vec<_>>().join(" ");
     let allowed = if sources.allowed.is_empty() { "all".to_owned() } else { list(&sources.allowed) };
-    if sources.denied.is_empty() { allowed } else { format!("{allowed}, but not {}", list(&sources.denied)) }
+    if sources.denied.is_empty() { allowed } else { format!("{allowed}, except {}", list(&sources.denied)) }
 }

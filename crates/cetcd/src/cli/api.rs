@@ -53,7 +53,7 @@ pub fn run(global: &Global, api: Api) -> Result<()> {
 
 fn product(name: &str) -> Result<Product, String> {
     let found = Product::ALL.iter().find(|product| product.name() == name);
-    found.copied().ok_or_else(|| "it is one of cetcd, cam, sts".to_owned())
+    found.copied().ok_or_else(|| "expected cetcd, cam or sts".to_owned())
 }
 
 fn actions(service: Product, format: Format) -> Result<()> {
@@ -77,7 +77,7 @@ fn call(global: &Global, action: &str, json: &str) -> Result<()> {
     } else {
         json.to_owned()
     };
-    let parameters: Value = serde_json::from_str(&text).context("the parameters are not JSON")?;
+    let parameters: Value = serde_json::from_str(&text).context("the parameters are not valid JSON")?;
     if !parameters.is_object() {
         bail!("the parameters must be a JSON object, for example '{{\"InstanceId\":\"etcd-abcd1234\"}}'");
     }

@@ -64,19 +64,20 @@ pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<()> {
 }
 
 fn checked(client: &Client, apply: &Apply, format: Format) -> Result<Vec<Checked>> {
-    let documents = read(apply).with_context(|| format!("{} cannot be used", apply.file.display()))?;
+    let documents = read(apply).with_context(|| format!("cannot use {}", apply.file.display()))?;
     let instances = names::instances(client, &json!({}))?;
     let (mut all, mut data, mut rows) = (Vec::new(), Vec::new(), Vec::new());
     for document in documents {
         let name = text(&document["Name"]);
-        let one = check(client, document, &instances).with_context(|| format!("nothing was changed: {name}"))?;
+        let one =
+            check(client, document, &instances).with_context(|| format!("nothing was changed: cannot apply {name}"))?;
         let differences = &one.plan.differences;
         rows.extend(differences.iter().map(|it| vec![name.clone(), it.field.clone(), text(&it.from), text(&it.to)]));
         data.push(json!({ "Name": name, "New": one.creation.is_some(), "Differences": differences }));
         all.push(one);
     }
     if rows.is_empty() && format == Format::Table {
-        inform!("nothing differs");
+        inform!("No differences.");
     } else {
         print(format, &Value::Array(data), &["instance", "field", "from", "to"], rows)?;
     }
@@ -98,12 +99,12 @@ fn read(apply: &Apply) -> Result<Vec<Value>> {
         ensure!(document["Name"].is_string(), "document {} has no `Name`", all.len() + 1);
         ensure!(
             all.iter().all(|other| other["Name"] != document["Name"]),
-            "two documents have the Name {}",
+            "two documents have the same Name, {}",
             document["Name"]
         );
         all.push(document);
     }
-    ensure!(!all.is_empty(), "it describes no instance; the least is `Name: orders`");
+    ensure!(!all.is_empty(), "the file describes no instance. A minimal document is `Name: orders`");
     Ok(all)
 }
 
@@ -126,15 +127,18 @@ fn check(client: &Client, document: Value, instances: &[Value]) -> Result<Checke
         }
         [instance] => {
             let (id, in_force) = (text(&instance["InstanceId"]), in_force(client, instance)?);
-            ensure!(in_force["Applied"] == true, "a change is under way; `cetcd wait {id} --for task` waits for it");
+            ensure!(
+                in_force["Applied"] == true,
+                "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
+            );
             for (path, command) in AT_CREATION.iter().filter(|(path, _)| document.pointer(path).is_some()) {
-                inform!("{id}: {} counts at the creation only; `{command}` changes it", &path[1..]);
+                inform!("{id}: {} applies only when an instance is created. Change it with `{command}`.", &path[1..]);
             }
             let plan = compare(&document, &in_force)?;
             plan.requests.iter().try_for_each(|(action, parameters)| client.check(action, parameters))?;
             Ok(Checked { document, creation: None, plan })
         }
-        _ => bail!("several instances have that name; rename one with `cetcd modify ID --name NAME`"),
+        _ => bail!("several instances have that name. Rename one with `cetcd modify ID --name NAME`"),
     }
 }
 

@@ -26,8 +26,8 @@ pub enum Audit {
         #[arg(long, value_name = "NUMBER")]
         user: Option<String>,
         /// Maximum number of records to show
-        #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u64).range(1..=100))]
-        limit: u64,
+        #[arg(long, default_value_t = 50, value_parser = super::values::up_to::<100>)]
+        limit: u16,
     },
     /// Verify that no record was changed or removed, and print the last hash of the chain (run on the server)
     Verify,
@@ -63,13 +63,13 @@ fn verify(global: &Global) -> Result<ExitCode> {
     if global.output != Format::Table {
         print_data(global.output, &json!(checked))?;
     } else if checked.broken.is_empty() {
-        say!("{} records, each follows from the one before", checked.records)?;
+        say!("Verified {} records. The hash chain is intact.", checked.records)?;
         if let Some(link) = &checked.last_link {
             say!("last link: {link}")?;
         }
     }
     for place in &checked.broken {
-        inform!("{place}: this record does not follow from the one before: something was changed or taken out here");
+        inform!("{place}: the hash chain is broken. A record was changed or removed here.");
     }
     Ok(if checked.broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }

@@ -69,14 +69,14 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
     let (id, wait, password) = match auth {
         Auth::Enable { id, password, wait } => {
             parameters.insert("EnableAuth".to_owned(), true.into());
-            (id, wait, read(password, "Password of root (empty for the one given before): ")?)
+            (id, wait, read(password, "Password for root (leave empty to use the previous one): ")?)
         }
         Auth::Disable { id, wait } => {
             return change(client, "DisableEtcdAuth", id, &json!({ "InstanceId": id }), wait);
         }
         Auth::Password { id, password, wait } => {
-            let password = read(password, "New password of root: ")?;
-            let missing = || format!("no password: set {VARIABLE}, or give it to --password-stdin");
+            let password = read(password, "New password for root: ")?;
+            let missing = || format!("no password was given. Set {VARIABLE}, or use --password-stdin");
             (id, wait, Some(password.with_context(missing)?))
         }
         Auth::User(command) => return users::run(client, command, format),
@@ -89,8 +89,8 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
     change(client, "ModifyEtcdAttribute", id, &Value::Object(parameters), wait)?;
     if matches!(auth, Auth::Enable { .. }) {
         inform!(
-            "clients of etcd's JSON gateway, such as Patroni, need a certificate that names no user from now on: \
-             `cetcd credentials issue {id}`"
+            "Clients of etcd's JSON gateway, such as Patroni, now need a certificate without a user name. Issue one \
+             with `cetcd credentials issue {id}`."
         );
     }
     Ok(())
@@ -111,7 +111,7 @@ fn from_stdin() -> Result<SecretString> {
     std::io::stdin().read_line(&mut line).context("cannot read the password from standard input")?;
     let password = line.trim_end_matches(['\r', '\n']);
     if password.is_empty() {
-        bail!("standard input holds no password");
+        bail!("standard input contains no password");
     }
     Ok(password.into())
 }
@@ -130,8 +130,8 @@ fn from_terminal(prompt: &str) -> Result<Option<SecretString>> {
     if password.is_empty() {
         return Ok(None);
     }
-    if ask("The same again: ")? != password {
-        bail!("the two are not the same; nothing was changed");
+    if ask("Repeat the password: ")? != password {
+        bail!("the passwords do not match. Nothing was changed");
     }
     Ok(Some(password.into()))
 }

@@ -140,7 +140,9 @@ fn let_others_finish() {
     let unchanged = ThreadPriority::Os(thread_priority::ThreadPriorityOsValue::default());
     let policy = ThreadSchedulePolicy::Normal(Batch);
     if let Err(error) = set_thread_priority_and_policy(thread_native_id(), unchanged, policy) {
-        tracing::warn!("the endpoint interrupts members at work, which costs throughput: {error:?}");
+        tracing::warn!(
+            "cannot lower the endpoint's scheduling priority, so it may preempt members and reduce throughput: {error:?}"
+        );
     }
 }
 

@@ -11,6 +11,7 @@ use super::{
     client::Client,
     create::offered_versions,
     output::{Format, inform, say, set_outcome, text},
+    titles,
 };
 
 /// Changes the number of members.
@@ -85,11 +86,12 @@ fn successor(client: &Client, id: &str) -> Result<Option<String>> {
     };
     let successor = newest(true);
     match (&successor, newest(false)) {
-        (Some(version), _) => inform!("{id} goes from {present} to {version}"),
+        (Some(version), _) => inform!("Upgrading {id} from {present} to {version}."),
         (None, Some(version)) => inform!(
-            "no installed version can follow {present}; {version} can be downloaded: cetcd upgrade {id} {version}"
+            "No installed version is a valid upgrade from {present}. To download and use {version}, run `cetcd \
+             upgrade {id} {version}`."
         ),
-        (None, None) => inform!("{id} has {present}, and no version on offer can follow it"),
+        (None, None) => inform!("{id} runs {present}. No upgrade is available."),
     }
     Ok(successor.map(|version| version.to_string()))
 }
@@ -124,7 +126,7 @@ pub fn trouble(client: &Client, task: &Value) -> Result<String> {
     let answer = client.call("DescribeEtcdTaskSteps", &json!({ "TaskID": task["TaskID"] }))?;
     let steps = answer["Steps"].as_array().cloned().unwrap_or_default();
     let failed = steps.iter().rfind(|step| !text(&step["FailedMsg"]).is_empty());
-    Ok(failed.map(|step| format!("{}: {}", text(&step["Step"]), text(&step["FailedMsg"]))).unwrap_or_default())
+    Ok(failed.map(|step| format!("{}: {}", titles::of_step(step), text(&step["FailedMsg"]))).unwrap_or_default())
 }
 
 /// Waits until every task has ended that was begun since, and says meanwhile how the instance is; `bar` is brought up to
@@ -162,8 +164,12 @@ pub fn wait_with_bar(
             return outcome(client, id, &begun, start.elapsed());
         }
         if start.elapsed() > Duration::from_secs(wait.timeout) {
-            let why = if trouble.is_empty() { String::new() } else { format!(", at {trouble}") };
-            bail!("{id} is still being changed after {} s{why}; `cetcd tasks {id}` says how far it is", wait.timeout);
+            let why = if trouble.is_empty() { String::new() } else { format!(". Current step: {trouble}") };
+            bail!(
+                "timed out after {} s waiting for the change to {id}{why}. The change continues; follow it with \
+                 `cetcd tasks {id}`",
+                wait.timeout
+            );
         }
         poll(bar)?;
         std::thread::park_timeout(POLL_EVERY);
@@ -183,16 +189,16 @@ fn state(instance: &Value) -> String {
 /// Says how the tasks ended.
 fn outcome(client: &Client, id: &str, ended: &[Value], took: Duration) -> Result<()> {
     if let Some(failed) = ended.iter().find(|task| task["LifeState"] == "failed") {
-        let (kind, why) = (text(&failed["TaskType"]), trouble(client, failed)?);
+        let (kind, why) = (titles::of_task(failed), trouble(client, failed)?);
         bail!(
-            "{id}: {kind} failed after {:.1} s, at {why}\n`cetcd events {id}` says what was done",
+            "{id}: task \"{kind}\" failed after {:.1} s. {why}\nSee `cetcd events {id}` for details",
             took.as_secs_f64()
         );
     }
     let instance = client.names().get(id).map_or(id, String::as_str).to_owned();
     set_outcome(json!({ "InstanceId": instance, "Tasks": ended }));
     if ended.is_empty() {
-        inform!("{id}: it is as desired; no member had to be changed");
+        inform!("{id}: already in the desired state. No member was changed.");
     } else {
         inform!("{id}: done after {:.1} s", took.as_secs_f64());
     }
@@ -212,5 +218,5 @@ pub struct Renew {
 /// Renews the lease, and prints until when it is.
 pub fn renew(client: &Client, renew: &Renew, format: Format) -> Result<()> {
     let answer = client.call("RenewEtcdInstance", &json!({ "InstanceId": renew.id, "Period": renew.months }))?;
-    if format == Format::Table { say!("paid for until {}", text(&answer["ExpiresAt"])) } else { Ok(()) }
+    if format == Format::Table { say!("Paid until {}", text(&answer["ExpiresAt"])) } else { Ok(()) }
 }

@@ -38,11 +38,12 @@ pub enum Error {
         request_id: String,
     },
     /// It was a dry run, and the change would have succeeded.
-    #[error("nothing was changed; the request would succeed")]
+    #[error("dry run: the request would succeed. Nothing was changed")]
     DryRun,
     /// No answer came.
     #[error(
-        "no answer from {endpoint}: {reason}\nIs the service running? Start it with `cetcd serve` or `make up`, or name another with --endpoint"
+        "cannot reach the service at {endpoint}: {reason}\nStart it with `cetcd serve` (or `systemctl start cetcd` \
+         if you installed the package), or select another service with --endpoint"
     )]
     Unreachable {
         /// The URL.
@@ -255,8 +256,12 @@ impl Client {
         let mut answer = request.send(&body[..]).map_err(|error| unreachable(error.to_string()))?;
         let text = answer.body_mut().with_config().limit(MOST_BYTES).read_to_vec();
         let text = text.map_err(|error| unreachable(error.to_string()))?;
-        let mut answer: Value = serde_json::from_slice(&text)
-            .map_err(|_| unreachable(format!("HTTP {} without JSON; is it this service?", answer.status())))?;
+        let mut answer: Value = serde_json::from_slice(&text).map_err(|_| {
+            unreachable(format!(
+                "the response (HTTP {}) is not JSON, so this may not be a cetcd service",
+                answer.status()
+            ))
+        })?;
         let response = answer["Response"].take();
         if let Some(error) = response.get("Error") {
             if error["Code"] == Code::DryRunOperation.as_str() {
@@ -279,7 +284,10 @@ impl Client {
         let Some(found) = answer["Etcds"].get(0) else {
             return Err(Error::Refused {
                 code: "ResourceNotFound".to_owned(),
-                message: format!("there is no instance {id} in {}; `cetcd list` shows those there are", self.region),
+                message: format!(
+                    "instance {id} does not exist in {}. List the instances with `cetcd list`",
+                    self.region
+                ),
                 request_id: answer["RequestId"].as_str().unwrap_or_default().to_owned(),
             }
             .into());
@@ -292,7 +300,7 @@ impl Client {
 pub fn tls_config(ca: Option<&Path>) -> Result<TlsConfig> {
     let roots = if let Some(path) = ca {
         let pem = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-        bundle(&pem).with_context(|| format!("{} cannot be used as --ca-file", path.display()))?
+        bundle(&pem).with_context(|| format!("cannot use {} as --ca-file", path.display()))?
     } else {
         let found = rustls_native_certs::load_native_certs().certs;
         found.iter().map(|der| Certificate::from_der(der).to_owned()).collect()
@@ -306,13 +314,13 @@ pub fn tls_config(ca: Option<&Path>) -> Result<TlsConfig> {
 
 /// Every certificate of a PEM file.
 fn bundle(pem: &[u8]) -> Result<Vec<Certificate<'static>>> {
-    let items: Vec<PemItem<'_>> = parse_pem(pem).collect::<Result<_, _>>().context("it is not PEM")?;
+    let items: Vec<PemItem<'_>> = parse_pem(pem).collect::<Result<_, _>>().context("the file is not in PEM format")?;
     let certificates = items.into_iter().filter_map(|item| match item {
         PemItem::Certificate(certificate) => Some(certificate),
         _ => None,
     });
     let certificates: Vec<_> = certificates.collect();
-    ensure!(!certificates.is_empty(), "there is no certificate in it");
+    ensure!(!certificates.is_empty(), "the file contains no certificate");
     Ok(certificates)
 }
 

@@ -35,6 +35,9 @@ pub fn ask(client: &Client, endpoint: &str, action: &ActionInfo, parameters: &Va
     inform!("{} at {endpoint}: {}\nType {name} to continue:", action.name, action.doc.trim());
     let mut typed = String::new();
     io::stdin().read_line(&mut typed)?;
-    ensure!(typed.trim() == name.trim(), "that is not {name}; nothing was changed. With --yes there is no question");
+    ensure!(
+        typed.trim() == name.trim(),
+        "the input does not match {name}, so nothing was changed. Use --yes to skip this prompt"
+    );
     Ok(())
 }

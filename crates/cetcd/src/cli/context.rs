@@ -85,11 +85,11 @@ impl Saved {
             read => read.with_context(|| format!("cannot read {}", path.display()))?,
         };
         // The parser would quote the line, which may hold a key.
-        toml::from_str(&text).map_err(|_| anyhow!("{} is damaged; correct it or remove it", path.display()))
+        toml::from_str(&text).map_err(|_| anyhow!("{} is invalid. Correct or delete it", path.display()))
     }
 
     fn write(&self) -> Result<()> {
-        let path = Self::path().context("contexts are kept in the home directory; set HOME or XDG_CONFIG_HOME")?;
+        let path = Self::path().context("cannot find the directory for contexts. Set HOME or XDG_CONFIG_HOME")?;
         path.parent().map_or(Ok(()), private_dir)?;
         write_private(&path, toml::to_string(self)?.as_bytes())
             .with_context(|| format!("cannot write {}", path.display()))
@@ -97,7 +97,7 @@ impl Saved {
 }
 
 fn unknown(name: &str) -> String {
-    format!("there is no context {name}; `cetcd context list` shows those there are")
+    format!("context {name} does not exist. List the contexts with `cetcd context list`")
 }
 
 impl Context {
@@ -120,8 +120,8 @@ impl Context {
         let (Some(secret_id), Some(secret_key)) = (named("TENCENTCLOUD_SECRET_ID"), named("TENCENTCLOUD_SECRET_KEY"))
         else {
             bail!(
-                "no key pair: set TENCENTCLOUD_SECRET_ID and TENCENTCLOUD_SECRET_KEY, or name the service's data \
-                 directory with --data-dir ({} has no {CREDENTIALS_FILE})",
+                "no key pair found: {} has no {CREDENTIALS_FILE}. Set TENCENTCLOUD_SECRET_ID and \
+                 TENCENTCLOUD_SECRET_KEY, or pass the service's data directory with --data-dir",
                 dir.display()
             );
         };
@@ -153,25 +153,30 @@ fn read_env(path: &Path) -> BTreeMap<String, String> {
 
 /// Runs one of the commands.
 pub fn run(global: &Global, command: Contexts) -> Result<()> {
-    ensure!(!global.dry_run, "`--dry-run` is for changes through the API");
+    ensure!(!global.dry_run, "`--dry-run` applies only to changes made through the API");
     let mut saved = Saved::read()?;
     match command {
         Contexts::Add { name } => {
             ensure!(
                 !saved.contexts.contains_key(&name),
-                "there is a context {name} already; `cetcd context delete {name}` first"
+                "context {name} already exists. Remove it first with `cetcd context delete {name}`"
             );
             let mut context = Context::unnamed(global)?;
             context.ca_file = context.ca_file.map(std::path::absolute).transpose()?;
             Client::of(&context, global)?.call("GetCallerIdentity", &json!({}))?;
-            inform!("{name} is {}; `cetcd context use {name}` makes it the default", context.endpoint);
+            inform!(
+                "Added context {name} for {}. Make it the default with `cetcd context use {name}`.",
+                context.endpoint
+            );
             saved.contexts.insert(name, context);
         }
         Contexts::Use { name } => {
             if let Some(name) = &name {
                 ensure!(saved.contexts.contains_key(name), unknown(name));
                 if global.names_a_service() {
-                    inform!("CETCD_ENDPOINT and CETCD_DATA_DIR go before it: unset them, or say --context {name}");
+                    inform!(
+                        "CETCD_ENDPOINT and CETCD_DATA_DIR override the default context. Unset them, or pass --context {name}."
+                    );
                 }
             }
             saved.current = name;

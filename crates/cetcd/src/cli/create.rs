@@ -12,6 +12,7 @@ use serde_json::{Map, Value, json};
 use super::{
     client::Client,
     output::{Format, inform, items, print_data, say, text},
+    titles,
 };
 
 /// Makes an instance.
@@ -68,7 +69,7 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let id = text(&answer["InstanceId"]);
     if !create.no_wait {
         watch(client, &id, Duration::from_secs(create.timeout))?;
-        inform!("{id} runs after {:.1} s", began.elapsed().as_secs_f64());
+        inform!("{id} is running after {:.1} s", began.elapsed().as_secs_f64());
     }
     match format {
         Format::Table => say!("{id}")?,
@@ -80,8 +81,8 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
 fn parameters(client: &Client, create: &Create) -> Result<Value> {
     let mut parameters = Map::new();
     if let Some(json) = &create.json {
-        let more: Value = serde_json::from_str(json).context("--json is not JSON")?;
-        let Value::Object(more) = more else { bail!("--json must be an object") };
+        let more: Value = serde_json::from_str(json).context("--json is not valid JSON")?;
+        let Value::Object(more) = more else { bail!("--json must be a JSON object") };
         parameters.extend(more);
     }
     let named = [
@@ -121,7 +122,7 @@ pub fn completed(client: &Client, mut parameters: Value) -> Result<Value> {
     fill("VpcId", &|given| {
         let all = subnets()?;
         let first = all.iter().find(|subnet| items(&given["SubnetIds"]).contains(&subnet["SubnetId"])).or(all.first());
-        Ok(first.context("the service has no VPC in this region; name one in its `networks`")?["VpcId"].clone())
+        Ok(first.context("the service has no VPC in this region. Add one to its `networks` setting")?["VpcId"].clone())
     })?;
     fill("SubnetIds", &|given| {
         Ok(subnets()?
@@ -145,7 +146,8 @@ fn newest_installed(client: &Client) -> Result<String> {
     let offered = offered_versions(client)?;
     let newest = offered.iter().find(|(_, is_installed)| *is_installed).or(offered.first());
     newest.map(|(version, _)| version.clone()).context(
-        "the service has no etcd version; bring some with `make versions`, or put binaries under etcd.versions_dir",
+        "the service has no etcd version. On its host, run `cetcd versions import BUNDLE` or put the binaries in \
+         `etcd.versions_dir`",
     )
 }
 
@@ -164,9 +166,10 @@ pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
         if began.elapsed() > limit {
             display.finish();
             let stuck = steps.iter().find(|step| step["LifeState"] != "success");
-            let (step, why) = stuck.map_or_else(Default::default, |s| (text(&s["Step"]), text(&s["FailedMsg"])));
+            let (step, why) = stuck.map_or_else(Default::default, |s| (titles::of_step(s), text(&s["FailedMsg"])));
+            let why = if why.is_empty() { why } else { format!(" ({why})") };
             bail!(
-                "{id} is still being made after {} s, at {step} {why}; `cetcd tasks` and the log of the service say more",
+                "{id} is still being created after {} s. Current step: {step}{why}. See `cetcd tasks` and the service's log",
                 limit.as_secs()
             );
         }
@@ -183,16 +186,16 @@ struct Display {
 
 impl Display {
     fn new(id: &str) -> Self {
-        inform!("making {id}");
+        inform!("Creating {id}");
         let all = std::io::stderr().is_terminal().then(MultiProgress::new);
         Self { lines: Vec::new(), all, said: Vec::new() }
     }
 
     fn show(&mut self, steps: &[Value]) {
         for step in steps {
-            let (name, state) = (text(&step["Step"]), text(&step["LifeState"]));
+            let (name, state) = (titles::of_step(step), titles::of_state(step));
             let why = text(&step["FailedMsg"]);
-            let line = if why.is_empty() { format!("{name:22} {state}") } else { format!("{name:22} {state}: {why}") };
+            let line = if why.is_empty() { format!("{name:37} {state}") } else { format!("{name:37} {state}: {why}") };
             match &self.all {
                 Some(all) => {
                     if !self.lines.iter().any(|(known, _)| *known == name) {
@@ -205,7 +208,7 @@ impl Display {
                         self.lines.push((name.clone(), bar));
                     }
                     let Some((_, bar)) = self.lines.iter().find(|(known, _)| *known == name) else { continue };
-                    if state == "success" { bar.finish_with_message(line) } else { bar.set_message(line) }
+                    if step["LifeState"] == "success" { bar.finish_with_message(line) } else { bar.set_message(line) }
                 }
                 None if state != "pending" && !self.said.contains(&line) => {
                     inform!("  {line}");

@@ -154,11 +154,12 @@ fn revoke(client: &Client, id: &str, serial: &str, format: Format) -> Result<()>
     }
     if text(&answer["State"]) != "revoked" {
         return say!(
-            "not all members of {id} refuse it yet; `cetcd credentials list {id}` says when {serial} is revoked"
+            "Some members of {id} still accept the certificate. Run `cetcd credentials list {id}` to see when \
+             {serial} is revoked."
         );
     }
-    say!("{serial} is revoked; connections from before end by {}", text(&answer["ConnectionsEndBy"]))?;
-    inform!("connections that go to a member directly, not through the endpoint, last until that member restarts");
+    say!("{serial} is revoked. Existing connections will be closed by {}.", text(&answer["ConnectionsEndBy"]))?;
+    inform!("Direct connections to a member, which bypass the endpoint, stay open until that member restarts.");
     Ok(())
 }
 
@@ -179,8 +180,8 @@ fn rotate(client: &Client, rotate: &Rotate) -> Result<()> {
     change(client, "RotateEtcdCredentials", &rotate.id, &parameters, &rotate.wait)?;
     if !rotate.end_overlap && rotate.overlap != Some(0) {
         inform!(
-            "give the new credentials to clients, and restart those that read them only when they start; the former ones \
-             are good until the overlap ends"
+            "Give the new credentials to your clients, and restart any client that reads them only at startup. The \
+             old credentials work until the overlap period ends."
         );
     }
     Ok(())
@@ -199,13 +200,13 @@ pub fn write(client: &Client, id: &str, dir: &Path) -> Result<ClientFiles> {
 fn endpoint(client: &Client, id: &str) -> Result<String> {
     let endpoint = text(&client.instance(id)?["Endpoint"]);
     if endpoint.is_empty() {
-        bail!("{id} has no endpoint yet; `cetcd get {id}` says how far it is");
+        bail!("{id} has no endpoint yet. Check its status with `cetcd get {id}`");
     }
     Ok(endpoint)
 }
 
 fn folder(dir: &Path) -> Result<PathBuf> {
-    private_dir(dir).with_context(|| format!("cannot make {}", dir.display()))?;
+    private_dir(dir).with_context(|| format!("cannot create {}", dir.display()))?;
     Ok(std::fs::canonicalize(dir)?)
 }
 

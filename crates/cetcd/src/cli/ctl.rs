@@ -33,9 +33,15 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let binaries = versions(&settings)?.binaries(&version);
     let etcdctl = binaries.and_then(|binaries| binaries.etcdctl);
     let etcdctl = etcdctl.with_context(|| {
-        format!("there is no etcdctl {version} on this machine; bring it with `make versions`, or set CETCD_ETCD_VERSIONS_DIR")
+        format!(
+            "etcdctl {version} is not installed on this machine. Install it with `cetcd versions import BUNDLE`, or \
+             set CETCD_ETCD_VERSIONS_DIR to a directory that has it"
+        )
     })?;
-    let dir = tempfile::Builder::new().prefix("cetcd-ctl-").tempdir().context("cannot make a private directory")?;
+    let dir = tempfile::Builder::new()
+        .prefix("cetcd-ctl-")
+        .tempdir()
+        .context("cannot create a private temporary directory")?;
     let files = credentials::write(client, &ctl.id, dir.path())?;
     let mut command = Command::new(&etcdctl);
     if !version.at_least(3, 4) {

@@ -25,7 +25,7 @@ use serde_json::{Value, json};
 use super::{
     Exit, Global,
     client::Client,
-    output::{items, print, text},
+    output::{items, print, size, text},
 };
 use crate::{advisories, disks, serve, settings::Settings, state, storage};
 
@@ -103,11 +103,15 @@ fn kernel_line(file: &str, label: &str) -> Result<Vec<String>> {
 
 fn host() -> Result<Found> {
     let cores = std::thread::available_parallelism()?;
-    let mib = kernel_line("/proc/meminfo", "MemAvailable:")?.first().context("no figure")?.parse::<u64>()? / 1024;
+    let mib = kernel_line("/proc/meminfo", "MemAvailable:")?
+        .first()
+        .context("the kernel reported no value")?
+        .parse::<u64>()?
+        / 1024;
     Ok(Found::of(
         mib >= 512,
-        format!("{cores} cores, {mib} MiB of memory available"),
-        "the kernel ends members when it runs out",
+        format!("{cores} cores, {} of memory available", size(mib << 20)),
+        "the kernel kills members if memory runs out",
     ))
 }
 
@@ -116,36 +120,37 @@ fn clock(dir: &Path) -> Result<Found> {
         let ahead = written.elapsed().err().map_or(0, |future| future.duration().as_secs());
         ensure!(
             ahead < 60,
-            "the store was written {ahead} s in the future: the clock was set back; check `timedatectl`"
+            "the store was last written {ahead} s in the future, so the clock was set back. Check `timedatectl`"
         );
     }
     let asked =
         std::process::Command::new("timedatectl").args(["show", "--property=NTPSynchronized", "--value"]).output();
-    let advice = "keep it right with NTP: signatures and certificates depend on it";
+    let advice = "enable NTP, because request signatures and certificates need the correct time";
     Ok(match asked.map(|answer| answer.stdout).unwrap_or_default().trim_ascii() {
-        b"yes" => Found::Well("it is synchronized".to_owned()),
-        b"no" => Found::Warning(format!("it is not synchronized; {advice}")),
-        _ => Found::Warning(format!("`timedatectl` does not say whether it is synchronized; {advice}")),
+        b"yes" => Found::Well("the clock is synchronized".to_owned()),
+        b"no" => Found::Warning(format!("the clock is not synchronized; {advice}")),
+        _ => Found::Warning(format!("`timedatectl` does not report whether the clock is synchronized; {advice}")),
     })
 }
 
 fn limits(settings: &Settings) -> Result<Found> {
-    let hard = kernel_line("/proc/self/limits", "Max open files")?.get(1).cloned().context("no figure")?;
+    let hard =
+        kernel_line("/proc/self/limits", "Max open files")?.get(1).cloned().context("the kernel reported no value")?;
     // The endpoint has two descriptors for each client.
     let is_enough = hard.parse::<usize>().ok().is_none_or(|most| most / 2 >= settings.limits.connections_per_instance);
     let advice =
-        "that is too few for `limits.connections_per_instance`: raise `ulimit -Hn`, or LimitNOFILE of the unit";
-    Ok(Found::of(is_enough, format!("a process of this shell may open {hard} files"), advice))
+        "that is too low for `limits.connections_per_instance`. Raise `ulimit -Hn`, or LimitNOFILE in the systemd unit";
+    Ok(Found::of(is_enough, format!("the open file limit of this shell is {hard}"), advice))
 }
 
 fn space(settings: &Settings, dir: &Path) -> Result<Found> {
     let all = cetcd_runtime::process::measure(&disks::places(settings, dir));
-    let least = all.iter().map(|disk| disk.room.free).min().context("no file system could be examined")?;
+    let least = all.iter().map(|disk| disk.room.free).min().context("cannot measure any file system")?;
     match all.iter().filter_map(|disk| disk.trouble(settings.monitor.low_disk())).max_by_key(|(severity, _)| *severity)
     {
-        Some((Severity::Critical, fact)) => bail!("{}; members end when they cannot write", fact.english()),
+        Some((Severity::Critical, fact)) => bail!("{}; members crash if they cannot write", fact.english()),
         Some((_, fact)) => Ok(Found::Warning(fact.english())),
-        None => Ok(Found::Well(format!("{} MiB are free", least >> 20))),
+        None => Ok(Found::Well(format!("{} free", size(least)))),
     }
 }
 
@@ -161,17 +166,17 @@ fn speed(dir: &Path) -> Result<Found> {
     took.sort();
     let p99 = took[took.len() * 99 / 100];
     let seen = format!("fdatasync takes {p99:.1?} at the 99th percentile");
-    Ok(Found::of(p99 <= SYNC, seen, "etcd needs 10ms: use a faster disk, or one of its own"))
+    Ok(Found::of(p99 <= SYNC, seen, "etcd needs 10ms or less. Use a faster or dedicated disk"))
 }
 
 async fn store(dir: &Path) -> Result<Found> {
     if fs::read_dir(dir)
         .map_or_else(|error| error.kind() == std::io::ErrorKind::NotFound, |mut all| all.next().is_none())
     {
-        return Ok(Found::Warning(format!("{} has none yet; `cetcd serve` makes it", dir.display())));
+        return Ok(Found::Warning(format!("{} has no store yet; `cetcd serve` creates it", dir.display())));
     }
     state::open_present(dir).await?;
-    Ok(Found::Well("it opens with its master key".to_owned()))
+    Ok(Found::Well("the store opens with its master key".to_owned()))
 }
 
 async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
@@ -197,8 +202,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
         probed.map_err(|failure| failure.error)?;
     }
     if is_default {
-        let advice =
-            "they are in the data directory, and are lost with it; set `backup.url`, then run `cetcd snapshot move`";
+        let advice = "backups are in the data directory and would be lost with it. Set `backup.url`, then run `cetcd snapshot move`";
         warnings.push(advice.to_owned());
     } else if !may_probe {
         warnings.push("the folder of `backup.url` does not exist; the service creates it when it starts".to_owned());
@@ -240,29 +244,35 @@ fn versions(settings: &Settings) -> Result<Found> {
     let Some(newest) = serve::versions(settings)?.installed().into_iter().max() else {
         ensure!(
             settings.etcd.download,
-            "none is installed, and `etcd.download` is off; `cetcd versions import BUNDLE` brings some"
+            "no etcd version is installed, and `etcd.download` is off. Install one with `cetcd versions import BUNDLE`"
         );
-        return Ok(Found::Warning("none is installed; the first instance downloads one".to_owned()));
+        return Ok(Found::Warning(
+            "no etcd version is installed; one is downloaded when you create the first instance".to_owned(),
+        ));
     };
     let (against, _) = advisory::against(&advisories::load(&settings.etcd.dir()?), &newest);
-    Ok(Found::of(against.is_empty(), format!("the newest that is installed is {newest}"), &against.english()))
+    Ok(Found::of(against.is_empty(), format!("the newest installed version is {newest}"), &against.english()))
 }
 
 /// Members have loopback addresses of their own: only what listens on every address is in their way.
 fn ports() -> Result<Found> {
     for port in [2379, 2380] {
-        let advice = || format!("members cannot listen at port {port}; `ss -ltnp sport = {port}` shows what takes it");
+        let advice = || {
+            format!(
+                "members cannot listen on port {port}. Find the process that uses it with `ss -ltnp sport = {port}`"
+            )
+        };
         TcpListener::bind((std::net::Ipv4Addr::new(127, 255, rand::random(), 254), port)).with_context(advice)?;
     }
-    Ok(Found::Well("members can listen at 2379 and 2380".to_owned()))
+    Ok(Found::Well("members can listen on ports 2379 and 2380".to_owned()))
 }
 
 fn service(global: &Global, settings: &Settings) -> Result<Found> {
     if ![STORE_FILE, serve::ADDRESS_FILE].iter().any(|file| settings.data_dir.join(file).exists()) {
         let listen = settings.listen;
         TcpListener::bind(listen)
-            .with_context(|| format!("it cannot listen at {listen}; choose another with --listen"))?;
-        return Ok(Found::Warning(format!("it was not started yet; {listen} is free for it")));
+            .with_context(|| format!("the service cannot listen on {listen}. Choose another address with --listen"))?;
+        return Ok(Found::Warning(format!("the service has not been started yet; its address {listen} is free")));
     }
     let client = Client::open(global)?;
     let answer = client.call("DescribeEtcdHealthSummary", &json!({}))?;
@@ -278,7 +288,7 @@ fn service(global: &Global, settings: &Settings) -> Result<Found> {
     let well = all.iter().filter(|one| one["Healthy"] == true).count();
     Ok(Found::of(
         well == all.len(),
-        format!("it answers, and {well} of {} instances are well", all.len()),
+        format!("the service responds, and {well} of {} instances are healthy", all.len()),
         "see `cetcd status`",
     ))
 }

@@ -19,8 +19,8 @@ pub struct Events {
     #[arg(long, value_enum, default_value_t = Level::Info)]
     level: Level,
     /// Maximum number of events to show
-    #[arg(long, default_value_t = 50, value_parser = clap::value_parser!(u8).range(1..=100))]
-    limit: u8,
+    #[arg(long, default_value_t = 50, value_parser = super::values::up_to::<100>)]
+    limit: u16,
     /// Print the events oldest first, then keep printing new ones
     #[arg(long, short)]
     follow: bool,

@@ -24,7 +24,7 @@ pub fn repeat(follows: bool, mut poll: impl FnMut() -> Result<()>) -> Result<()>
             Err(_) if is_away => {}
             Err(_) => {
                 is_away = true;
-                inform!("the service does not answer; clusters do not depend on it. Trying again");
+                inform!("The service is unreachable, but clusters keep serving without it. Retrying.");
             }
         }
     }

@@ -12,6 +12,7 @@ use super::{
     client::Client,
     names,
     output::{self, text},
+    values,
 };
 
 /// The variable by which a shell asks for completions.
@@ -49,7 +50,8 @@ pub fn command() -> Command {
 /// Reads the process's arguments. Ends the process where they are wrong, or only help or completions are wanted.
 pub fn parse() -> Arguments {
     CompleteEnv::with_factory(|| with_names(command())).var(COMPLETE).complete();
-    Arguments::from_arg_matches(&command().get_matches()).unwrap_or_else(|error| error.exit())
+    let matches = command().try_get_matches().unwrap_or_else(|error| values::explain(error).exit());
+    Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
 }
 
 /// Lets every argument that names an instance be completed from the service.
@@ -76,7 +78,8 @@ pub fn completions(shell: Shell, with_names: bool) -> Result<()> {
     let mut script = Vec::new();
     if with_names {
         let shells = Shells::builtins();
-        let completer = shells.completer(&shell.to_string()).context("that shell cannot complete names")?;
+        let completer =
+            shells.completer(&shell.to_string()).context("name completion is not supported for that shell")?;
         completer.write_registration(COMPLETE, "cetcd", "cetcd", "cetcd", &mut script)?;
     } else {
         clap_complete::generate(shell, &mut command(), "cetcd", &mut script);

@@ -98,7 +98,7 @@ fn health(client: &Client) -> Result<BTreeMap<String, String>> {
     let answer = client.call("DescribeEtcdHealthSummary", &json!({}))?;
     let word = |summary: &Value| match text(&summary["Trouble"]) {
         trouble if !trouble.is_empty() => Some(trouble),
-        _ => (summary["Healthy"] == true).then(|| "well".to_owned()),
+        _ => (summary["Healthy"] == true).then(|| "healthy".to_owned()),
     };
     let all = answer["Instances"].as_array().into_iter().flatten();
     Ok(all.filter_map(|summary| Some((text(&summary["InstanceId"]), word(summary)?))).collect())
@@ -126,7 +126,7 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
         if internet["Enabled"] == true {
             let networks: Vec<String> =
                 internet["AllowedNetworks"].as_array().into_iter().flatten().map(text).collect();
-            let open = if internet["Open"] == true { "from" } else { "not open; to be, from" };
+            let open = if internet["Open"] == true { "from" } else { "not open yet; will accept clients from" };
             say!("{:20}{} {open} {}", "Internet", text(&internet["Endpoint"]), networks.join(", "))?;
         }
         say!("")?;
@@ -135,7 +135,7 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     let rows = members.iter().map(|m| ["Name", "Status", "Version", "Zone"].map(|f| text(&m[f])).to_vec()).collect();
     print(format, &instance, &["member", "status", "version", "zone"], rows)?;
     if format == Format::Table {
-        print_health(&health)?;
+        print_health(&health, &instance["Members"])?;
     }
     Ok(())
 }
@@ -160,11 +160,15 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
             },
         }
         if began.elapsed() > Duration::from_secs(delete.timeout) {
-            bail!("{} is still being deleted after {} s; `cetcd tasks` says how far it is", delete.id, delete.timeout);
+            bail!(
+                "{} is still being deleted after {} s. Follow the deletion with `cetcd tasks`",
+                delete.id,
+                delete.timeout
+            );
         }
         std::thread::park_timeout(POLL_EVERY);
     }
-    inform!("{} is gone after {:.1} s", delete.id, began.elapsed().as_secs_f64());
+    inform!("Deleted {} in {:.1} s", delete.id, began.elapsed().as_secs_f64());
     report_backups_left(client, &delete.id);
     Ok(())
 }

@@ -88,9 +88,9 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Keys, format: Format
                 None => accounts::ROOT_ACCOUNT.to_owned(),
             };
             let new = keys::create_key(store, sealer, accounts::ROOT_ACCOUNT, &user, now).await;
-            let new = new.context("no key pair was made")?;
+            let new = new.context("the key pair was not created")?;
             show(format, &new)?;
-            inform!("made a key pair for user {}; the secret is not shown again", new.user);
+            inform!("Created a key pair for user {}. Save the secret key now. It will not be shown again.", new.user);
         }
         Keys::List => {
             let all = keys::list_keys(store).await?;

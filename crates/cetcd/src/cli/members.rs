@@ -9,20 +9,38 @@ use super::{
     client::Client,
     follow::repeat,
     names,
-    output::{Format, items, print, print_streamed, text},
+    output::{Format, items, print, print_streamed, size, text},
 };
 
 /// The largest page of DescribeEtcdMemberLog.
 const PAGE: usize = 1000;
 
 /// What `top` shows: the metric, its heading, and what its values are multiplied by for that.
-const USAGE: [(&str, &str, f64); 5] = [
-    ("Processor", "cpu %", 100.0),
-    ("Memory", "memory MB", 1e-6),
-    ("DatabaseSize", "database MB", 1e-6),
-    ("Requests", "requests/s", 1.0),
-    ("FsyncLatency", "fsync p99 ms", 1e3),
+const USAGE: [(&str, &str, Unit); 5] = [
+    ("Processor", "cpu %", Unit::Scaled(100.0)),
+    ("Memory", "memory", Unit::Bytes),
+    ("DatabaseSize", "database", Unit::Bytes),
+    ("Requests", "requests/s", Unit::Scaled(1.0)),
+    ("FsyncLatency", "fsync p99 ms", Unit::Scaled(1e3)),
 ];
+
+/// How `top` prints a metric.
+#[derive(Clone, Copy)]
+enum Unit {
+    Bytes,
+    /// Multiplied by this factor to match the column's heading.
+    Scaled(f64),
+}
+
+impl Unit {
+    #[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "byte counts are whole and positive")]
+    fn show(self, value: f64) -> String {
+        match self {
+            Self::Bytes => size(value as u64),
+            Self::Scaled(factor) => format!("{:.1}", value * factor),
+        }
+    }
+}
 
 /// Closer looks.
 #[derive(Debug, clap::Subcommand)]
@@ -57,7 +75,7 @@ pub struct Logs {
     #[arg(long, short)]
     follow: bool,
     /// Number of recent lines to show
-    #[arg(long, short = 'n', default_value_t = 100, value_parser = clap::value_parser!(u16).range(1..=1000))]
+    #[arg(long, short = 'n', default_value_t = 100, value_parser = super::values::up_to::<1000>)]
     tail: u16,
 }
 
@@ -76,10 +94,9 @@ pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
 /// Prints what DescribeEtcdMembers answered.
 pub fn print_members(members: &Value, format: Format) -> Result<()> {
     let row = |member: &Value| {
-        let size = member["DatabaseSize"].as_u64();
-        let size = size.map_or_else(|| "unknown".to_owned(), |bytes| format!("{} MB", bytes.div_ceil(1_000_000)));
+        let database = member["DatabaseSize"].as_u64().map_or_else(|| "unknown".to_owned(), size);
         let of = |field: &str| text(&member[field]);
-        vec![of("Name"), of("Status"), of("Role"), of("Lag"), size, of("Version"), of("Zone")]
+        vec![of("Name"), of("Status"), of("Role"), of("Lag"), database, of("Version"), of("Zone")]
     };
     print(
         format,
@@ -133,9 +150,8 @@ fn top(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
     let load = |used: &Value| used["Processor"].as_f64().unwrap_or_default();
     all.sort_by(|a, b| load(b).total_cmp(&load(a)));
     let row = |used: &Value| {
-        let figure = |(metric, _, scale): (&str, _, f64)| {
-            used[metric].as_f64().map_or("-".to_owned(), |value| format!("{:.1}", value * scale))
-        };
+        let figure =
+            |(metric, _, unit): (&str, _, Unit)| used[metric].as_f64().map_or("-".to_owned(), |value| unit.show(value));
         [text(&used["InstanceName"]), text(&used["Name"])].into_iter().chain(USAGE.map(figure)).collect()
     };
     let headings: Vec<&str> = ["instance", "member"].into_iter().chain(USAGE.map(|(_, heading, _)| heading)).collect();

@@ -42,7 +42,9 @@ mod status;
 mod store;
 mod stored;
 mod tasks;
+mod titles;
 mod usage;
+mod values;
 
 use std::{
     ffi::OsString,
@@ -119,11 +121,11 @@ impl Global {
     fn require_own_files(&self) -> Result<()> {
         ensure!(
             !self.dry_run,
-            "`--dry-run` is for changes through the API; this command works on the service's own files"
+            "`--dry-run` applies only to changes made through the API. This command works directly on the service's files"
         );
         ensure!(
             self.context.is_none(),
-            "`--context` is for requests to the API; this command works on files of this machine"
+            "`--context` applies only to API requests. This command works on files on this machine"
         );
         Ok(())
     }
@@ -137,7 +139,7 @@ impl Global {
                 return load_over(recorded, std::env::vars_os(), Flags { data_dir: Some(dir), ..Flags::default() });
             }
             Ok(None) if config.is_some() || !dir.join(crate::serve::ADDRESS_FILE).exists() => None,
-            Ok(None) => Some("the service has not recorded them; it does so when it starts".to_owned()),
+            Ok(None) => Some("the service records them when it starts, and has not done so yet".to_owned()),
             Err(error) => Some(format!("{error:#}")),
         };
         if let Some(problem) = problem {

@@ -64,7 +64,7 @@ fn remember(client: &Client, name: &str, all: &[Value]) -> Result<Option<String>
 /// The single ID that `name` matched, if any. Several are an error.
 fn only(name: &str, mut ids: Vec<String>) -> Result<Option<String>> {
     if ids.len() > 1 {
-        bail!("{} instances are called {name}: name one by its ID, {}", ids.len(), ids.join(" or "));
+        bail!("{} instances are named {name}. Use an ID instead: {}", ids.len(), ids.join(" or "));
     }
     Ok(ids.pop())
 }
@@ -107,8 +107,8 @@ pub async fn in_store(store: &dyn Store, name: &str) -> Result<InstanceId> {
     }
     only(name, ids)?.as_deref().and_then(InstanceId::parse).with_context(|| {
         format!(
-            "no instance is called {name}. If the service has no record of it, use its ID: the name of its folder in \
-             backup storage"
+            "no instance is named {name}. If the service has no record of it, use its ID, which is the name of its \
+             folder in backup storage"
         )
     })
 }

@@ -61,7 +61,7 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
             let dir = settings.etcd.dir()?;
             let new = bundle::import(file, &dir)?;
             inform!(
-                "new versions in {}: {}. The service reads new advisories at its next start",
+                "New versions installed in {}: {}. The service loads the new advisories when it next starts.",
                 dir.display(),
                 new.len()
             );
@@ -72,7 +72,9 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
             let mut versions = if versions.is_empty() { installer.installed() } else { versions.clone() };
             versions.sort();
             versions.dedup();
-            versions.first().context("no version is installed here; name one of those that `cetcd versions` lists")?;
+            versions
+                .first()
+                .context("no etcd version is installed on this machine. Name one from the list in `cetcd versions`")?;
             let runtime = tokio::runtime::Builder::new_current_thread().build()?;
             let found =
                 versions.iter().map(|version| Ok((version.clone(), runtime.block_on(installer.install(version))?)));

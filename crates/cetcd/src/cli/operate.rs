@@ -72,13 +72,13 @@ pub fn run(client: &Client, command: &Operate) -> Result<()> {
         Operate::Pause { id, note } => {
             client.call("PauseEtcdInstance", &json!({ "InstanceId": id, "Note": note }))?;
             until_paused(client, id, true)?;
-            inform!("{id} is paused: nothing is healed until `cetcd resume {id}`");
+            inform!("Paused automatic repair of {id}. Resume it with `cetcd resume {id}`.");
             Ok(())
         }
         Operate::Resume { id } => {
             client.call("ResumeEtcdInstance", &json!({ "InstanceId": id }))?;
             until_paused(client, id, false)?;
-            inform!("{id} is managed again");
+            inform!("Resumed automatic repair of {id}.");
             Ok(())
         }
     }
@@ -94,11 +94,11 @@ fn until_paused(client: &Client, id: &str, is_paused: bool) -> Result<()> {
             break;
         }
         if poll == 10 {
-            inform!("waiting for the step that is under way");
+            inform!("Waiting for the current step to finish.");
         }
         ensure!(
             began.elapsed() < LONGEST_STEP,
-            "the request is accepted and not in force yet; `cetcd status {id}` says why"
+            "the request was accepted but has not taken effect yet. See `cetcd status {id}` for the reason"
         );
         std::thread::park_timeout(POLL_EVERY);
     }

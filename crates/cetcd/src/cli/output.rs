@@ -13,7 +13,7 @@ use serde_json::Value;
 
 /// The reader of what is printed has ended, as after `cetcd list | head -1`. It is no failure.
 #[derive(Debug, thiserror::Error)]
-#[error("the reader of what is printed has ended")]
+#[error("standard output was closed")]
 pub struct NoReader;
 
 /// What a command has for programs, where it prints no data of its own.
@@ -129,6 +129,24 @@ pub fn text(value: &Value) -> String {
     }
 }
 
+/// A number of bytes in binary units: 512 B, 1.5 MiB, 20 GiB.
+pub fn size(bytes: u64) -> String {
+    let mut unit = 1_u128;
+    let mut shown = String::new();
+    for name in ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"] {
+        let tenths = (u128::from(bytes) * 10 + unit / 2) / unit;
+        shown = match (tenths / 10, tenths % 10) {
+            (whole, 0) => format!("{whole} {name}"),
+            (whole, tenth) => format!("{whole}.{tenth} {name}"),
+        };
+        if tenths < 10_240 {
+            break;
+        }
+        unit *= 1024;
+    }
+    shown
+}
+
 /// The items of a list; none where it is absent.
 pub fn items(value: &Value) -> &[Value] {
     value.as_array().map_or(&[], Vec::as_slice)
@@ -172,5 +190,16 @@ fn names(data: &Value) -> Vec<String> {
         Value::Object(one) => FIELDS.iter().find_map(|field| one.get(*field)).map(names).unwrap_or_default(),
         Value::Null => Vec::new(),
         other => vec![text(other)],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_use_binary_units_with_a_space() {
+        let sizes = [0, 512, 1023, 1024, (1 << 20) - 1, 3 << 19, 20 << 30, u64::MAX].map(size);
+        assert_eq!(sizes, ["0 B", "512 B", "1023 B", "1 KiB", "1 MiB", "1.5 MiB", "20 GiB", "16 EiB"]);
     }
 }

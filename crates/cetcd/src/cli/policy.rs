@@ -71,19 +71,19 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
             let hourly = json!({ "BackupInterval": 3600, "MaxBackupCount": 24 });
             client.call("CreateEtcdSnapshotPolicy", &published(settings, hourly))?;
             retention(client, settings)?;
-            inform!("{}: policy {} is made", settings.id, settings.name);
+            inform!("{}: created policy {}", settings.id, settings.name);
             Ok(())
         }
         Policies::Modify(settings) => {
             let wanted = published(settings, present(client, settings)?);
             client.call("ModifyEtcdSnapshotPolicy", &wanted)?;
             retention(client, settings)?;
-            inform!("{}: policy {} is changed", settings.id, settings.name);
+            inform!("{}: updated policy {}", settings.id, settings.name);
             Ok(())
         }
         Policies::Delete { id, name } => {
             client.call("DeleteEtcdSnapshotPolicy", &json!({ "InstanceId": id, "SnapshotPolicyName": name }))?;
-            inform!("{id}: policy {name} is deleted; its snapshots stay");
+            inform!("{id}: deleted policy {name}. Its snapshots were kept.");
             Ok(())
         }
     }
@@ -95,7 +95,7 @@ fn present(client: &Client, settings: &Settings) -> Result<Value> {
     let mut policies = answer["Policies"].as_array().into_iter().flatten();
     let Some(policy) = policies.find(|policy| policy["Name"] == settings.name.as_str()) else {
         bail!(
-            "{} has no policy {}; `cetcd policy list {}` shows those there are",
+            "{} has no policy {}. List its policies with `cetcd policy list {}`",
             settings.id,
             settings.name,
             settings.id

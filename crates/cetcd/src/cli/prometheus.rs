@@ -90,7 +90,7 @@ pub fn run(global: &Global, command: &Prometheus) -> Result<()> {
         Prometheus::Attach { id, prometheus: None, new, retention, grafana_user, grafana_password_env, wait } => {
             let password = std::env::var(grafana_password_env).ok().filter(|text| !text.is_empty());
             let password = password.with_context(|| {
-                format!("set {grafana_password_env} to the password of Grafana's user {grafana_user}")
+                format!("set {grafana_password_env} to the password of the Grafana user {grafana_user}")
             })?;
             let wanted = json!({
                 "SubnetId": new,
@@ -128,7 +128,7 @@ fn get(client: &Client, id: &str, format: Format) -> Result<()> {
     let Some(mut found) = answer["Prometheus"].get(0).cloned() else {
         return Err(Error::Refused {
             code: "ResourceNotFound".to_owned(),
-            message: format!("there is no Prometheus instance {id}; `cetcd prometheus list` shows those there are"),
+            message: format!("Prometheus instance {id} does not exist. List them with `cetcd prometheus list`"),
             request_id: text(&answer["RequestId"]),
         }
         .into());
@@ -158,7 +158,7 @@ fn delete(client: &Client, id: &str) -> Result<()> {
     loop {
         let answer = client.call("DescribeEtcdPrometheus", &json!({ "PrometheusIds": [id] }))?;
         if answer["Prometheus"].as_array().is_none_or(Vec::is_empty) {
-            inform!("{id} is gone after {:.1} s", began.elapsed().as_secs_f64());
+            inform!("Deleted {id} in {:.1} s", began.elapsed().as_secs_f64());
             return Ok(());
         }
         if began.elapsed() > GONE_WITHIN {
@@ -169,7 +169,7 @@ fn delete(client: &Client, id: &str) -> Result<()> {
 }
 
 fn dashboards(folder: &Path) -> Result<()> {
-    std::fs::create_dir_all(folder).with_context(|| format!("cannot make {}", folder.display()))?;
+    std::fs::create_dir_all(folder).with_context(|| format!("cannot create {}", folder.display()))?;
     for Asset { name, text } in DASHBOARDS.iter().chain(RULES) {
         let path = folder.join(name);
         std::fs::write(&path, text).with_context(|| format!("cannot write {}", path.display()))?;

@@ -76,7 +76,8 @@ async fn chosen(store: &dyn Store, names: &[String]) -> Result<Vec<Snapshot>> {
     }
     let mut ids = BTreeSet::new();
     for name in names {
-        let id = InstanceId::parse(name).with_context(|| format!("{name:?} is no instance ID"))?;
+        let id =
+            InstanceId::parse(name).with_context(|| format!("{name:?} is not an instance ID such as etcd-abcd1234"))?;
         let is_known = all.iter().any(|snapshot| snapshot.instance == id)
             || store.get(&records::instance_key(&id)).await?.is_some();
         ensure!(is_known, "the service has no record of {id}; `cetcd snapshot adopt {id}` registers its snapshots");

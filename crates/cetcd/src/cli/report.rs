@@ -45,7 +45,7 @@ pub fn run(global: &Global, report: &Report) -> Result<()> {
     let mut archive = Archive::create(&report.file)?;
     let mut add = |name: &str, part: Result<Value>| {
         let part = part.unwrap_or_else(|error| {
-            inform!("{name} is missing: {error:#}");
+            inform!("{name} could not be collected: {error:#}");
             json!({ "Error": format!("{error:#}") })
         });
         archive.add(&format!("{name}.json"), 0o600, &serde_json::to_vec_pretty(&part)?)
@@ -59,7 +59,7 @@ pub fn run(global: &Global, report: &Report) -> Result<()> {
             add("instances", Ok(json!(instances)))?;
             for instance in &instances {
                 let id = text(&instance["InstanceId"]);
-                inform!("reading {id}");
+                inform!("Collecting {id}");
                 let about = json!({ "InstanceId": id });
                 for (name, action) in PARTS {
                     add(&format!("{id}/{name}"), client.call(action, &about))?;

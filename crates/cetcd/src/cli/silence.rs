@@ -48,12 +48,12 @@ pub fn run(client: &Client, command: &Silence, format: Format) -> Result<()> {
         Silence::Add { id, time, note, condition } => {
             let request = json!({ "InstanceId": id, "Seconds": time.as_secs(), "Note": note, "Condition": condition });
             client.call("CreateEtcdSilence", &request)?;
-            inform!("{id} is silenced for {time:#}, or until `cetcd silence end {id}`");
+            inform!("Silenced {id} for {time:#}. To end the silence early, run `cetcd silence end {id}`.");
         }
         Silence::List { id } => {
             let found = listed(id)?;
             if found["Enabled"] == false {
-                inform!("this service has no Alertmanager; its setting `alerts.alertmanager` names one");
+                inform!("This service has no Alertmanager. Configure one with the `alerts.alertmanager` setting.");
             }
             let fields = ["SilenceId", "Condition", "EndsAt", "CreatedBy", "Note"];
             let rows = items(&found["Silences"]).iter().map(|one| fields.map(|field| text(&one[field])).to_vec());
@@ -67,7 +67,7 @@ pub fn run(client: &Client, command: &Silence, format: Format) -> Result<()> {
             for one in &ending {
                 client.call("DeleteEtcdSilence", &json!({ "InstanceId": id, "SilenceId": one }))?;
             }
-            inform!("silences of {id} that were ended: {}", ending.len());
+            inform!("Silences ended for {id}: {}", ending.len());
         }
     }
     Ok(())

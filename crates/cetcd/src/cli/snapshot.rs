@@ -11,7 +11,7 @@ use super::{
     Global,
     client::Client,
     names,
-    output::{Format, inform, print, text},
+    output::{Format, inform, print, size, text},
     relocate, restore, stored,
 };
 
@@ -105,15 +105,15 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
                 wanted["RecordOnly"] = json!(true);
             }
             open(id)?.call("DeleteEtcdSnapshot", &wanted)?;
-            inform!("{id}: snapshot {name} is deleted");
+            inform!("{id}: deleted snapshot {name}");
             Ok(())
         }
         Snapshots::Share { id, name, accounts } => {
             let wanted = json!({ "InstanceId": id, "SnapshotName": name, "AccountIds": accounts });
             open(id)?.call("ShareEtcdSnapshot", &wanted)?;
             match accounts.join(", ") {
-                accounts if accounts.is_empty() => inform!("{id}: snapshot {name} is shared with no other account"),
-                all => inform!("{id}: snapshot {name} may be restored into new instances by {all}"),
+                accounts if accounts.is_empty() => inform!("{id}: snapshot {name} is not shared"),
+                all => inform!("{id}: snapshot {name} is shared with {all}, who can restore it into new instances"),
             }
             Ok(())
         }
@@ -132,7 +132,7 @@ fn one(client: &Client, id: &str, name: &str) -> Result<Value> {
     let answer = client.call("DescribeEtcdBackups", &json!({ "InstanceId": id, "Filters": filters }))?;
     match answer["Backups"].get(0) {
         Some(found) => Ok(found.clone()),
-        None => bail!("{id} has no snapshot {name}; `cetcd snapshot list {id}` shows those there are"),
+        None => bail!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {id}`"),
     }
 }
 
@@ -164,11 +164,10 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
         match state.as_str() {
             "done" => {
                 bar.finish_and_clear();
-                let seconds = began.elapsed().as_secs_f64();
+                let millis = u64::try_from(began.elapsed().as_millis())?.max(1);
                 let bytes = backup["Size"].as_u64().unwrap_or_default();
-                #[expect(clippy::cast_precision_loss, reason = "a rate for people")]
-                let rate = bytes as f64 / seconds.max(0.001) / 1e6;
-                inform!("{id}: {name} has {bytes} bytes at revision {}, {rate:.1} MB/s", text(&backup["Revision"]));
+                let [total, rate] = [bytes, bytes.saturating_mul(1000) / millis].map(size);
+                inform!("{id}: took snapshot {name} at revision {} ({total}, {rate}/s)", text(&backup["Revision"]));
                 return print(format, &backup, &[], vec![vec![name.clone()]]);
             }
             "failed" => bail!("the snapshot failed: {message}"),
@@ -176,7 +175,7 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
             _ => {}
         }
         if began.elapsed() > Duration::from_secs(create.timeout) {
-            bail!("{name} is still {state} after {} s; `cetcd snapshot list {id}` says how far it is", create.timeout);
+            bail!("{name} is still {state} after {} s. Follow it with `cetcd snapshot list {id}`", create.timeout);
         }
         std::thread::park_timeout(POLL_EVERY);
     }
@@ -196,16 +195,17 @@ const PAGE: usize = 100;
 
 fn list(client: &Client, id: &str, format: Format) -> Result<()> {
     let all = client.list("DescribeEtcdBackups", &json!({ "InstanceId": id }), "Backups", PAGE)?;
-    let fields = ["Name", "State", "Origin", "StartedAt", "Revision", "Size", "StoredSize", "ProofState"];
+    let fields = ["Name", "State", "Origin", "StartedAt", "Revision"];
     let row = |backup: &Value| {
         let mut row = fields.map(|field| text(&backup[field])).to_vec();
-        row.push(text(&backup["Location"]));
+        row.extend(["Size", "StoredSize"].map(|field| backup[field].as_u64().map(size).unwrap_or_default()));
+        row.extend(["ProofState", "Location"].map(|field| text(&backup[field])));
         let notes = ["StorageMsg", "FailedMsg", "ProofMsg", "ProofBlockedMsg"].map(|field| text(&backup[field]));
         row.push(notes.into_iter().find(|note| !note.is_empty()).unwrap_or_default());
         row
     };
     let rows = all.iter().map(row).collect();
-    let headings = ["name", "state", "origin", "taken", "revision", "bytes", "stored", "restore test", "location", ""];
+    let headings = ["name", "state", "origin", "taken", "revision", "size", "stored", "restore test", "location", ""];
     print(format, &Value::Array(all), &headings, rows)
 }
 
@@ -227,14 +227,17 @@ fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) ->
         }
         match text(&backup["ProofState"]).as_str() {
             "passed" => {
-                inform!("{id}: {name} was restored and compared in {} ms", text(&backup["ProofMillis"]));
+                inform!("{id}: {name} passed its restore test in {} ms", text(&backup["ProofMillis"]));
                 return print(format, &backup, &[], vec![vec![name.to_owned()]]);
             }
-            "failed" => bail!("{name} does not restore: {}", text(&backup["ProofMsg"])),
+            "failed" => bail!("{name} failed its restore test: {}", text(&backup["ProofMsg"])),
             _ => {}
         }
         if began.elapsed() > Duration::from_secs(timeout) {
-            bail!("the restore test of {name} has not ended within {timeout} s; restore tests run one at a time");
+            bail!(
+                "the restore test of {name} did not finish within {timeout} s. Restore tests run one at a time, so \
+                 it may be queued"
+            );
         }
         std::thread::park_timeout(POLL_EVERY);
     }

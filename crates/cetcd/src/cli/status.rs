@@ -15,6 +15,7 @@ use super::{
     members::print_members,
     names::instances,
     output::{Format, inform, print, print_data, say, text},
+    titles,
 };
 
 /// Shows how instances are.
@@ -84,7 +85,7 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
         let health = &one["Health"];
         let trouble = match (health["Healthy"].as_bool(), text(&health["Trouble"])) {
             (_, trouble) if !trouble.is_empty() => trouble,
-            (Some(true), _) => "well".to_owned(),
+            (Some(true), _) => "healthy".to_owned(),
             _ => "not observed yet".to_owned(),
         };
         vec![text(&one["Name"]), text(&one["InstanceId"]), text(&one["Status"]), text(&health["Severity"]), trouble]
@@ -97,7 +98,7 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
             let [reason, command] = ["Reason", "NextCommand"].map(|field| text(&one["Health"][field]));
             say!("\n{}: {reason}\n  $ {command}", text(&one["Name"]))?;
         }
-        inform!("{} of {} are well; `cetcd status NAME` says more of one", all.len() - unwell, all.len());
+        inform!("{} of {} instances are healthy. Run `cetcd status NAME` for details.", all.len() - unwell, all.len());
     }
     Ok(())
 }
@@ -123,13 +124,10 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     say!("\n{}", last_backup(&backups))?;
     let failed = last_change(client, &id)?.filter(|task| task["LifeState"] == "failed");
     if let Some(task) = &failed {
-        let [kind, at] = ["TaskType", "UpdatedAt"].map(|field| text(&task[field]));
-        say!(
-            "\nits last change, {kind}, failed at {at} in {}\n  `cetcd events {id}` says what was done",
-            trouble(client, task)?
-        )?;
+        let (kind, at) = (titles::of_task(task), text(&task["UpdatedAt"]));
+        say!("\nThe last change ({kind}) failed at {at}\n  {}\n  Next: cetcd events {id}", trouble(client, task)?)?;
     }
-    if print_health(&health)? && failed.is_none() { say!("\nnothing is wrong") } else { Ok(()) }
+    if print_health(&health, &members["Members"])? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
 }
 
 /// The newest task that changes the instance.
@@ -138,17 +136,17 @@ fn last_change(client: &Client, id: &str) -> Result<Option<Value>> {
 }
 
 /// Prints what is being done, what is wrong and what to do about it. Answers whether nothing is wrong.
-pub fn print_health(health: &Value) -> Result<bool> {
+pub fn print_health(health: &Value, members: &Value) -> Result<bool> {
     if let activity @ Value::Object(_) = &health["Activity"] {
         let [purpose, reason, since] = ["Purpose", "Reason", "Since"].map(|field| text(&activity[field]));
-        let state = if activity["Waiting"] == true { "waiting" } else { "under way" };
-        say!("\n{state} since {since}: {purpose}\n  because {reason}")?;
+        let state = if activity["Waiting"] == true { "Waiting" } else { "In progress" };
+        say!("\n{state} since {since}: {purpose}\n  Reason: {reason}")?;
     }
     let broken: Vec<&Value> =
         health["Conditions"].as_array().into_iter().flatten().filter(|condition| condition["Holds"] == false).collect();
     for condition in &broken {
-        let [kind, since, reason, advice] = ["Type", "Since", "Reason", "Advice"].map(|field| text(&condition[field]));
-        say!("\nnot {kind} since {since}: {reason}\n  {advice}")?;
+        let [since, reason, advice] = ["Since", "Reason", "Advice"].map(|field| text(&condition[field]));
+        say!("\n{} (since {since})\n  Cause: {reason}\n  Next: {advice}", titles::of_problem(condition, members))?;
     }
     Ok(broken.is_empty() && health["Healthy"] == true)
 }
@@ -156,14 +154,14 @@ pub fn print_health(health: &Value) -> Result<bool> {
 fn last_backup(backups: &Value) -> String {
     let done = backups["Backups"].as_array().into_iter().flatten().filter(|backup| backup["State"] == "done");
     let Some(last) = done.max_by_key(|backup| text(&backup["RequestedAt"])) else {
-        return "there is no backup yet".to_owned();
+        return "No backup yet.".to_owned();
     };
     let verification = match last["ProofState"].as_str() {
         Some("passed") => "it passed its restore test",
-        Some("failed") => "it did NOT pass its restore test",
-        _ => "its restore test is still to come",
+        Some("failed") => "it FAILED its restore test",
+        _ => "its restore test has not run yet",
     };
-    format!("last backup: {} of {}; {verification}", text(&last["Name"]), text(&last["RequestedAt"]))
+    format!("Last backup: {}, taken at {}; {verification}.", text(&last["Name"]), text(&last["RequestedAt"]))
 }
 
 /// Waits, and says at the end what kept it where that was in vain.
@@ -173,7 +171,12 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
         let missing = missing(client, wait)?;
         let Some(missing) = missing else { return Ok(()) };
         if began.elapsed() > Duration::from_secs(wait.timeout) {
-            bail!("{} is not there after {} s: {missing}; `cetcd status {}` says more", wait.id, wait.timeout, wait.id);
+            bail!(
+                "{} did not reach the requested state within {} s: {missing}. See `cetcd status {}` for details",
+                wait.id,
+                wait.timeout,
+                wait.id
+            );
         }
         std::thread::park_timeout(POLL_EVERY);
     }
@@ -184,27 +187,30 @@ fn missing(client: &Client, wait: &Wait) -> Result<Option<String>> {
     match wait.state {
         State::Running => {
             let status = text(&client.instance(&wait.id)?["Status"]);
-            Ok((status != "running").then(|| format!("it is {status}")))
+            Ok((status != "running").then(|| format!("its status is {status}")))
         }
         State::Healthy => {
             let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": wait.id }))?;
             let conditions = health["Conditions"].as_array().cloned().unwrap_or_default();
             let broken = conditions.iter().find(|condition| condition["Holds"] == false);
-            let reason = || broken.map_or_else(|| "it was not observed yet".to_owned(), |one| text(&one["Reason"]));
+            let reason =
+                || broken.map_or_else(|| "its health has not been checked yet".to_owned(), |one| text(&one["Reason"]));
             Ok((health["Healthy"] != true).then(reason))
         }
         State::Task => match last_change(client, &text(&client.instance(&wait.id)?["InstanceId"]))? {
             Some(task) if task["LifeState"] == "failed" => {
-                bail!("{} failed at {}", text(&task["TaskType"]), trouble(client, &task)?)
+                bail!("task \"{}\" failed. {}", titles::of_task(&task), trouble(client, &task)?)
             }
-            task => Ok(task
-                .filter(|task| task["LifeState"] == "process")
-                .map(|task| format!("{} is under way", text(&task["TaskType"])))),
+            task => Ok(task.filter(|task| task["LifeState"] == "process").map(|task| in_progress(&task))),
         },
         State::Idle => {
             let tasks = tasks(client, &text(&client.instance(&wait.id)?["InstanceId"]))?;
             let task = tasks.iter().find(|task| task["LifeState"] == "process");
-            Ok(task.map(|task| format!("{} is under way", text(&task["TaskType"]))))
+            Ok(task.map(in_progress))
         }
     }
+}
+
+fn in_progress(task: &Value) -> String {
+    format!("task \"{}\" is in progress", titles::of_task(task))
 }

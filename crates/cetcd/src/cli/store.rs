@@ -119,7 +119,7 @@ async fn migrate(dir: &Path, to: Option<settings::Store>) -> Result<()> {
         }
         migrate::migrate(&from.store, &shared::connect(to).await?, now).await?
     } else {
-        ensure!(!is_embedded, "the store of {} is SQLite already", dir.path.display());
+        ensure!(!is_embedded, "the store in {} already uses SQLite", dir.path.display());
         let to = SqliteStore::open(dir.path.join(STORE_FILE))?;
         let count = migrate::migrate(&from.store, &to, now).await?;
         to.close().await?;

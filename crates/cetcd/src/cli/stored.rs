@@ -78,7 +78,7 @@ pub fn download(global: &Global, download: &Download) -> Result<()> {
 /// Checks every bit of a snapshot.
 pub fn verify(global: &Global, verify: &Verify) -> Result<()> {
     read(global, &verify.which, async |backups, snapshot, progress| backups.verify(&snapshot, &progress).await)?;
-    inform!("{}: {} is whole", verify.which.id, verify.which.name);
+    inform!("{}: {} is intact", verify.which.id, verify.which.name);
     Ok(())
 }
 
@@ -107,11 +107,9 @@ pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
                 }
             }
             if new + known + incomplete == 0 {
-                bail!(
-                    "nothing is stored of {id} that could be read; the log above says what was found, if anything was"
-                );
+                bail!("no readable snapshot of {id} is in backup storage. Any unreadable ones are logged above");
             }
-            inform!("{id}: {new} snapshots are known now, {known} were before");
+            inform!("{id}: registered {new} snapshots; {known} were already registered");
         }
         if incomplete > 0 {
             bail!(
@@ -171,11 +169,11 @@ async fn find(backups: &StoredBackups, store: &dyn Store, id: &InstanceId, name:
     }
     let stored = backups.stored(id, None).await?;
     let found = stored.into_iter().find(|snapshot| snapshot.name == name);
-    found.with_context(|| format!("{id} has no snapshot {name}; `cetcd snapshot list {id}` shows those there are"))
+    found.with_context(|| format!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {id}`"))
 }
 
 /// Says how many bytes are through, how fast, and how long the rest will take.
 pub fn bar(bytes: u64) -> ProgressBar {
-    let style = ProgressStyle::with_template("  {bytes} of {total_bytes}, {binary_bytes_per_sec}, {eta} to go");
+    let style = ProgressStyle::with_template("  {bytes} of {total_bytes}, {binary_bytes_per_sec}, {eta} left");
     ProgressBar::new(bytes).with_style(style.unwrap_or_else(|_| ProgressStyle::default_bar()))
 }

@@ -1,11 +1,12 @@
 //! `cetcd tasks`.
 
 use anyhow::Result;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     client::Client,
-    output::{Format, inform, print, text},
+    output::{Format, inform, items, print, text},
+    titles,
 };
 
 /// Lists tasks, the newest first.
@@ -29,7 +30,7 @@ pub struct Cancel {
 pub fn cancel(client: &Client, cancel: &Cancel) -> Result<()> {
     let answer = client.call("CancelEtcdTask", &json!({ "TaskID": cancel.task }))?;
     let back = text(&answer["TaskID"]);
-    inform!("{} is cancelled; the task {back} brings the instance back to what it was before", cancel.task);
+    inform!("Cancelled {}. Task {back} is rolling the instance back to its previous state.", cancel.task);
     Ok(())
 }
 
@@ -43,7 +44,11 @@ pub fn run(client: &Client, tasks: &Tasks, format: Format) -> Result<()> {
         parameters["Filters"] = json!([{ "Name": "resourceId", "Values": [instance] }]);
     }
     let answer = client.call("DescribeEtcdTasks", &parameters)?;
-    let fields = ["TaskID", "TaskType", "ResourceID", "LifeState", "CreatedAt", "UpdatedAt"];
-    let rows = answer["Tasks"].as_array().into_iter().flatten().map(|t| fields.map(|f| text(&t[f])).to_vec()).collect();
+    let row = |task: &Value| {
+        let [id, instance, created, updated] =
+            ["TaskID", "ResourceID", "CreatedAt", "UpdatedAt"].map(|field| text(&task[field]));
+        vec![id, titles::of_task(task), instance, titles::of_state(task), created, updated]
+    };
+    let rows = items(&answer["Tasks"]).iter().map(row).collect();
     print(format, &answer["Tasks"], &["task", "type", "instance", "state", "created", "updated"], rows)
 }

@@ -30,7 +30,7 @@ impl Exporter {
         if url.is_empty() {
             return Ok(None);
         }
-        let form = "`log.traces_url` is not a URL like http://127.0.0.1:4318/v1/traces";
+        let form = "`log.traces_url` must be a URL such as http://127.0.0.1:4318/v1/traces";
         ensure!(url.starts_with("http://") || url.starts_with("https://"), form);
         let config = ureq::Agent::config_builder()
             .timeout_global(Some(TIMEOUT))
@@ -67,6 +67,6 @@ struct Poster(ureq::Agent);
 impl HttpClient for Poster {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
         let answer = self.0.run(request.map(Vec::from));
-        Ok(answer.inspect_err(|error| tracing::warn!(%error, "traces cannot be posted"))?.map(|_| Bytes::new()))
+        Ok(answer.inspect_err(|error| tracing::warn!(%error, "cannot send traces"))?.map(|_| Bytes::new()))
     }
 }

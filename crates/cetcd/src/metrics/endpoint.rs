@@ -25,10 +25,10 @@ impl Collector for Endpoint {
         };
         let count = |(id, count)| (id, i64::try_from(count).unwrap_or(i64::MAX));
         let open = of_each(|traffic| traffic.connections).map(count);
-        gauges(&mut encoder, "cetcd_endpoint_connections", "Connections of clients open", open)?;
+        gauges(&mut encoder, "cetcd_endpoint_connections", "Open client connections", open)?;
         let limit = of_each(|traffic| traffic.limit).map(count);
-        gauges(&mut encoder, "cetcd_endpoint_connections_limit", "Connections of clients that may be open", limit)?;
-        let help = "Connections of clients accepted";
+        gauges(&mut encoder, "cetcd_endpoint_connections_limit", "Maximum number of open client connections", limit)?;
+        let help = "Accepted client connections";
         counters(&mut encoder, "cetcd_endpoint_connections_accepted", help, of_each(|traffic| traffic.accepted))?;
         let closed = traffic.iter().flat_map(|(id, traffic)| {
             let reasons = [
@@ -38,7 +38,7 @@ impl Collector for Endpoint {
             ];
             reasons.map(|(reason, count)| ([("instance", id.to_string()), ("reason", reason.to_owned())], count))
         });
-        let help = "Connections of clients closed at once, by reason";
+        let help = "Rejected client connections, by reason";
         counters(&mut encoder, "cetcd_endpoint_connections_denied", help, closed)?;
         let help = "Bytes passed from clients to members";
         counters(&mut encoder, "cetcd_endpoint_received_bytes", help, of_each(|traffic| traffic.received))?;

@@ -34,7 +34,7 @@ impl Collector for Instances {
                 (labels, i64::from(condition.holds))
             })
         });
-        let help = "Whether what should be so of an instance is so: 1 or 0";
+        let help = "Whether a health condition of an instance is met (1) or not (0)";
         gauges(&mut encoder, "cetcd_instance_condition", help, conditions)?;
         let disks = self.monitor.disks();
         let of_each = |value: fn(&Disk) -> u64| {
@@ -43,14 +43,19 @@ impl Collector for Instances {
             };
             disks.iter().map(figure)
         };
-        let help = "Bytes that can still be written where data, versions and backups are kept";
+        let help = "Free bytes on the file systems that store data, etcd versions and backups";
         gauges(&mut encoder, "cetcd_disk_free_bytes", help, of_each(|disk| disk.room.free))?;
-        gauges(&mut encoder, "cetcd_disk_size_bytes", "Size of the same file systems", of_each(|disk| disk.room.size))?;
+        gauges(
+            &mut encoder,
+            "cetcd_disk_size_bytes",
+            "Total bytes of the file systems that store data, etcd versions and backups",
+            of_each(|disk| disk.room.size),
+        )?;
         let word = |task: &Task| (task.type_name(), task.state.as_str());
         let tasks = self.view.count_tasks(word).into_iter().map(|((kind, state), count)| {
             let labels = [("type", kind.to_owned()), ("state", state.to_owned())];
             (labels, i64::try_from(count).unwrap_or(i64::MAX))
         });
-        gauges(&mut encoder, "cetcd_tasks", "Tasks on record, by type and state", tasks)
+        gauges(&mut encoder, "cetcd_tasks", "Recorded tasks, by type and state", tasks)
     }
 }

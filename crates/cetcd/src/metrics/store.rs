@@ -20,7 +20,7 @@ pub struct Store {
 impl Collector for Store {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
         let is_writable = i64::from(self.trouble.borrow().is_none());
-        let help = "Whether the store of the service takes changes";
+        let help = "Whether the service's store accepts writes";
         let family = encoder.encode_descriptor("cetcd_store_writable", help, None, MetricType::Gauge)?;
         ConstGauge::new(is_writable).encode(family)
     }
@@ -37,8 +37,12 @@ impl fmt::Debug for Leader {
 
 impl Collector for Leader {
     fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
-        let family =
-            encoder.encode_descriptor("cetcd_leader", "Whether this control plane leads", None, MetricType::Gauge)?;
+        let family = encoder.encode_descriptor(
+            "cetcd_leader",
+            "Whether this control plane is the leader",
+            None,
+            MetricType::Gauge,
+        )?;
         ConstGauge::new(i64::from(self.0.epoch().is_some())).encode(family)
     }
 }

@@ -39,8 +39,9 @@ pub(super) async fn may_lead(base: &Base) -> Result<bool> {
     let may_lead = !has_own_members(&base.settings, &base.view) || shared::is_host(&base.store, &base.dir).await?;
     if !may_lead {
         tracing::warn!(
-            "members are processes of another data directory: this control plane answers the API, and never leads. With \
-             `runtime.agent`, or with all networks on Kubernetes, any can. Where that directory is lost, delete the key {} in etcd",
+            "the members run from another data directory, so this control plane serves the API but never becomes the \
+             leader. Any control plane can lead with `runtime.agent`, or if all networks are on Kubernetes. If that \
+             directory is lost, delete the key {} in etcd",
             shared::HOST
         );
     }
@@ -64,7 +65,7 @@ impl Election {
         while let Some(outcome) = stop.run_until_cancelled(campaign()).await {
             match outcome {
                 Ok(Some(epoch)) => {
-                    tracing::info!(%epoch, "this control plane leads");
+                    tracing::info!(%epoch, "this control plane is now the leader");
                     let end = stop.child_token();
                     let upkeep = async {
                         tokio::join!(self.copies.follow_store(), self.store.keep_compacting(self.candidate.as_ref()))
@@ -74,7 +75,7 @@ impl Election {
                         end.run_until_cancelled(self.renew(&end)),
                         end.run_until_cancelled(upkeep)
                     );
-                    tracing::info!(%epoch, "this control plane leads no longer");
+                    tracing::info!(%epoch, "this control plane is no longer the leader");
                     // Where that fails, the lease ends by itself.
                     let _ = timeout(TTL, self.candidate.resign()).await;
                 }

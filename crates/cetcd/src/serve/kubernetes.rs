@@ -54,7 +54,7 @@ async fn authority(Base { store, sealer, clock, .. }: &Base) -> Result<Authority
             )))
             .await?;
     }
-    let stored = store.get(AUTHORITY).await?.context("the authority of agents is not in the store")?;
+    let stored = store.get(AUTHORITY).await?.context("the CA for agents is missing from the store")?;
     let pair: KeyPair = serde_json::from_slice(&sealer.open(AUTHORITY, &stored.value)?)?;
     Ok(Authority::from_pem(&pair.cert, &pair.key)?.extended(clock.now(), CA_LIFE)?)
 }

@@ -22,7 +22,7 @@ pub fn versions(settings: &Settings) -> Result<Versions> {
     for (version, sum) in &settings.etcd.sums {
         let version = version.parse().map_err(|reason| anyhow::anyhow!("`etcd.sums`: {reason}"))?;
         let sum = cetcd_etcd::catalogue::parse_sum(sum)
-            .with_context(|| format!("`etcd.sums`: the sum of {version} is not 64 hexadecimal digits"))?;
+            .with_context(|| format!("`etcd.sums`: the checksum of {version} must be 64 hexadecimal digits"))?;
         options.sums.insert(version, sum);
     }
     Ok(Versions::new(options))
@@ -31,7 +31,7 @@ pub fn versions(settings: &Settings) -> Result<Versions> {
 /// What runs the endpoint process.
 pub fn endpoint_command(options: &process::Options) -> Result<CommandLine> {
     let dir = process::endpoint_dir(&options.root);
-    own_command(&["endpoint", "--dir", dir.to_str().context("the data directory's path is not UTF-8")?])
+    own_command(&["endpoint", "--dir", dir.to_str().context("the path of the data directory must be valid UTF-8")?])
 }
 
 /// How members and the endpoint are run as processes of this machine.
@@ -46,14 +46,14 @@ pub fn runtime_options(settings: &Settings, dir: &Path) -> Result<process::Optio
     options.default_resources = match (settings.runtime.member_cpu, settings.runtime.member_memory_gib) {
         (Some(cpu), Some(memory_gib)) => Some(Resources { cpu, memory_gib }),
         (None, None) => None,
-        _ => bail!("`runtime.member_cpu` and `runtime.member_memory_gib` go together: set both or neither"),
+        _ => bail!("`runtime.member_cpu` and `runtime.member_memory_gib` must be set together"),
     };
     Ok(options)
 }
 
 /// This binary, with other arguments.
 pub fn own_command(arguments: &[&str]) -> Result<CommandLine> {
-    let program = std::env::current_exe().context("cannot tell where this binary is")?;
+    let program = std::env::current_exe().context("cannot find the path of the cetcd binary")?;
     Ok(CommandLine { program, arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect() })
 }
 

@@ -42,10 +42,10 @@ impl Charging {
         let prices = self.prices.clone();
         let Prices { member, cpu, memory_gib, disk_gb, backup_gb, .. } = prices;
         if [member, cpu, memory_gib, disk_gb, backup_gb].iter().any(|price| !price.is_finite() || *price < 0.0) {
-            bail!("`charging.prices`: a price is a number that is not below 0");
+            bail!("`charging.prices`: each price must be a number, 0 or greater");
         }
         if prices.currency.is_empty() && prices.are_any() {
-            bail!("`charging.prices` names no `currency`, such as CNY");
+            bail!("`charging.prices` needs a `currency`, such as CNY");
         }
         Ok(Charges { prices, keep: SignedDuration::from_hours(i64::from(self.keep_days) * 24) })
     }

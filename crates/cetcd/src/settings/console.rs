@@ -26,7 +26,10 @@ impl Console {
         let path = self.path.trim_matches('/');
         let is_plain = |c: char| c.is_ascii_alphanumeric() || "-._~/".contains(c);
         if !path.chars().all(is_plain) || path.split('/').any(|part| part == "..") {
-            bail!("`console.path` is {:?}: it is a path like /etcd/, of letters, digits and -._~", self.path);
+            bail!(
+                "`console.path` must be a path such as /etcd/, made of letters, digits and -._~ (got {:?})",
+                self.path
+            );
         }
         Ok(if path.is_empty() { "/".to_owned() } else { format!("/{path}/") })
     }

@@ -37,6 +37,9 @@ impl Etcd {
     /// The folder of versions: the one that is named, else that in the user's cache folder.
     pub fn dir(&self) -> Result<PathBuf> {
         let dir = self.versions_dir.clone().or_else(cetcd_etcd::versions::default_versions_dir);
-        dir.context("neither `etcd.versions_dir` nor a home directory is set; set CETCD_ETCD_VERSIONS_DIR")
+        dir.context(
+            "cannot choose a directory for etcd versions, because neither `etcd.versions_dir` nor HOME is set. Set \
+             CETCD_ETCD_VERSIONS_DIR",
+        )
     }
 }

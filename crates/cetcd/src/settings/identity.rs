@@ -51,18 +51,19 @@ impl Identity {
         for provider in &self.providers {
             let Some((name, issuer)) = provider.split_once('=').filter(|(name, _)| !name.is_empty()) else {
                 bail!(
-                    "`identity.providers` has {provider:?}: it is NAME=URL, like github=https://token.actions.githubusercontent.com"
+                    "each entry of `identity.providers` must have the form NAME=URL, such as \
+                     github=https://token.actions.githubusercontent.com (got {provider:?})"
                 );
             };
             if !cetcd_oidc::is_private(issuer) {
                 bail!(
-                    "`identity.providers` has {issuer:?}: an issuer's URL begins with https://, or is on this machine"
+                    "an issuer URL in `identity.providers` must start with https:// unless it is on this machine (got {issuer:?})"
                 );
             }
             issuers.insert(name.to_owned(), issuer.to_owned());
         }
         if let Some(name) = self.sign_in.keys().find(|name| !issuers.contains_key(*name)) {
-            bail!("`identity.sign_in.{name}`: `identity.providers` names no provider `{name}`");
+            bail!("`identity.sign_in.{name}`: `identity.providers` has no provider named `{name}`");
         }
         if let Some((name, _)) = self.sign_in.iter().find(|(_, by)| by.client_id.is_empty() || by.role.is_empty()) {
             bail!("`identity.sign_in.{name}` needs a `client_id` and a `role`");

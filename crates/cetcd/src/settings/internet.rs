@@ -25,9 +25,10 @@ impl Internet {
         let (address, ports) = match (self.address, &self.ports) {
             (None, None) if self.name.is_none() => return Ok(None),
             (Some(address), Some(ports)) => (address, ports),
-            _ => bail!("`internet.address` and `internet.ports` go together, and `internet.name` needs both"),
+            _ => bail!("`internet.address` and `internet.ports` must be set together, and `internet.name` needs both"),
         };
-        let wrong = || format!("`internet.ports` is {ports:?}: it may be like 32000-32999, from 1024 on");
+        let wrong =
+            || format!("`internet.ports` must be a range such as 32000-32999, within 1024-65535 (got {ports:?})");
         let (first, last) = ports.split_once('-').with_context(wrong)?;
         let port = |text: &str| text.trim().parse::<u16>().with_context(wrong);
         let (first, last) = (port(first)?, port(last)?);
@@ -38,7 +39,10 @@ impl Internet {
             cetcd_pki::check_dns_name(name).context("`internet.name`")?;
         }
         if address.is_unspecified() && self.name.is_none() {
-            bail!("`internet.address` is {address}: set `internet.name` too, since clients need one to connect to");
+            bail!(
+                "`internet.address` is {address}, which clients cannot connect to. Set `internet.name` to the host \
+                 name that they should use"
+            );
         }
         Ok(Some(PublicRange { address, first, last, name: self.name.clone() }))
     }

@@ -54,7 +54,7 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SignedDuration
     let value = toml::Value::deserialize(deserializer)?;
     let read = value.as_integer().map(SignedDuration::from_secs).or_else(|| value.as_str()?.parse().ok());
     read.filter(|read| read.as_secs() >= 5)
-        .ok_or_else(|| Error::custom("it is a time of at least five seconds, such as 90s or 5m"))
+        .ok_or_else(|| Error::custom("expected a duration of at least five seconds, such as 90s or 5m"))
 }
 
 impl Kubernetes {
@@ -64,17 +64,18 @@ impl Kubernetes {
             let names_any = vpc.storage_class.is_some() || vpc.endpoint == EndpointKind::Proxy;
             ensure!(
                 vpc.namespace.is_some() == has_pods && (has_pods || !names_any),
-                "`networks`, {}: `runtime = \"kubernetes\"` needs a `namespace`; that, `storage_class` and `endpoint` need that runtime",
+                "`networks`, {}: `runtime = \"kubernetes\"` needs a `namespace`, and `namespace`, `storage_class` \
+                 and `endpoint` are valid only with that runtime",
                 vpc.id
             );
         }
         if let Some(old) = self.images.keys().find(|version| !version.has_learners()) {
-            bail!("`kubernetes.images` names {old}; members on Kubernetes need etcd 3.4 or later");
+            bail!("`kubernetes.images` lists {old}, but members on Kubernetes need etcd 3.4 or later");
         }
         if let Some((version, why)) =
             self.images.keys().find_map(|version| Some((version, cetcd_etcd::catalogue::never_offered(version)?)))
         {
-            bail!("`kubernetes.images` names {version}, which is never offered: {why}");
+            bail!("`kubernetes.images` lists {version}, which is not supported: {why}");
         }
         ensure!(
             !self.labelled_clients || self.control_namespace.is_some(),
@@ -83,7 +84,8 @@ impl Kubernetes {
         if networks.uses(RuntimeKind::Kubernetes) {
             ensure!(
                 cfg!(feature = "kubernetes"),
-                "this build lacks Kubernetes: take a release, or `cargo build --release --features kubernetes`"
+                "this build has no Kubernetes support. Use a release binary, or build with `cargo build --release \
+                 --features kubernetes`"
             );
             ensure!(
                 !self.agent_image.is_empty() && !self.images.is_empty(),

@@ -17,6 +17,7 @@ use toml::{Table, Value};
 use super::{
     RecoveryPolicy, Settings, check,
     record::Source,
+    refusal::plain,
     variables::{self, Setting},
 };
 use crate::cli::output::inform;
@@ -70,11 +71,11 @@ pub fn load_over(
             warnings.extend(variables::warning(&key));
             continue;
         };
-        let text = text.as_ref().to_str().with_context(|| format!("{name} is wrong: it must be UTF-8 text"))?;
+        let text = text.as_ref().to_str().with_context(|| format!("{name} is invalid: it must be UTF-8 text"))?;
         let value = if TEXTS.contains(&key.as_str()) { Value::String(text.to_owned()) } else { parse(text) };
         overlay(&mut table, setting, value);
         let alone = table.clone().try_into::<Settings>();
-        alone.map_err(|error| anyhow!("{name} is wrong: {}", error.message()))?;
+        alone.map_err(|error| anyhow!("{name} is invalid: {}", plain(error.message())))?;
     }
     if !warnings.is_empty() {
         WARNED.call_once(|| inform!("{}", warnings.join("\n")));
@@ -85,7 +86,7 @@ pub fn load_over(
     if let Some(listen) = flags.listen {
         table.insert("listen".to_owned(), Value::String(listen.to_string()));
     }
-    let mut settings: Settings = table.clone().try_into().context("a setting is wrong")?;
+    let mut settings: Settings = table.clone().try_into().context("a setting is invalid")?;
     settings.source = Source(table);
     if let Some(policy) = flags.recovery_policy {
         settings.recovery.policy = policy;
@@ -99,13 +100,14 @@ pub fn load_over(
 fn bad_file(path: &Path, text: &str, error: &toml::de::Error) -> anyhow::Error {
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     let line = before.matches('\n').count() + 1;
-    anyhow::anyhow!("{} is not good TOML: line {line}: {}", path.display(), error.message())
+    anyhow::anyhow!("{} is not valid TOML: line {line}: {}", path.display(), error.message())
 }
 
 /// Says which file is wrong, where it holds what is no setting.
 fn check_file(file: Option<&Path>, table: &Table) -> Result<()> {
     let Some(file) = file else { return Ok(()) };
-    table.clone().try_into::<Settings>().map(drop).with_context(|| format!("a setting in {} is wrong", file.display()))
+    let read = table.clone().try_into::<Settings>().map_err(|error| anyhow!(plain(&error.to_string())));
+    read.map(drop).with_context(|| format!("a setting in {} is invalid", file.display()))
 }
 
 /// Settings that are text whatever they look like: `0012` is no number there.
@@ -138,7 +140,7 @@ fn parse(text: &str) -> Value {
 /// A list, or text with commas.
 pub(super) fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<String>, D::Error> {
     #[derive(Deserialize)]
-    #[serde(untagged)]
+    #[serde(untagged, expecting = "expected a list of strings, or one comma-separated string")]
     enum Either {
         List(Vec<String>),
         Text(String),
@@ -151,7 +153,7 @@ pub(super) fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Str
 
 /// A list of networks and addresses, or text with commas.
 pub(super) fn networks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<IpNet>, D::Error> {
-    let wrong = |text: &str| format!("{text:?} is neither an address nor a network like 10.0.0.0/8");
+    let wrong = |text: &str| format!("expected an IP address or a network such as 10.0.0.0/8 (got {text:?})");
     let read = |text: String| network(&text).ok_or_else(|| serde::de::Error::custom(wrong(&text)));
     list(deserializer)?.into_iter().map(read).collect()
 }
@@ -160,6 +162,6 @@ pub(super) fn networks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec
 pub(super) fn secret<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<SecretString>, D::Error> {
     match Value::deserialize(deserializer)? {
         Value::String(text) => Ok(Some(text.into())),
-        _ => Err(serde::de::Error::custom("it has to be text, in quotes")),
+        _ => Err(serde::de::Error::custom("expected a quoted string")),
     }
 }

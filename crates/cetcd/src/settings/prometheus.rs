@@ -70,7 +70,7 @@ impl Prometheus {
             None => Ok(find_binary("prometheus", brought().as_deref())),
             Some(none) if none.as_os_str().is_empty() => Ok(None),
             Some(path) if path.is_file() => Ok(Some(path.clone())),
-            Some(path) => bail!("`prometheus.binary` is {}, where no file is", path.display()),
+            Some(path) => bail!("`prometheus.binary` is {}, but that file does not exist", path.display()),
         }
     }
 
@@ -82,19 +82,19 @@ impl Prometheus {
                 (None, None) => None,
                 (Some(user), Some(password)) => Some((user.clone(), password.clone())),
                 _ => {
-                    bail!("`prometheus.external`: `user` and `password` of {} go together: set both or neither", one.id)
+                    bail!("`prometheus.external`: `user` and `password` of {} must be set together", one.id)
                 }
             };
             if !["http://", "https://"].iter().any(|scheme| one.url.starts_with(scheme)) {
-                bail!("`prometheus.external`: the url of {} begins with neither http:// nor https://", one.id);
+                bail!("`prometheus.external`: the url of {} must start with http:// or https://", one.id);
             }
             let jobs_dir = std::path::absolute(&one.jobs_dir)?;
             let url = one.url.trim_end_matches('/').to_owned();
             if all.values().any(|other: &External| other.jobs_dir == jobs_dir) {
-                bail!("`prometheus.external`: two of them have the same `jobs_dir`, {}", jobs_dir.display());
+                bail!("`prometheus.external`: two entries have the same `jobs_dir`, {}", jobs_dir.display());
             }
             if all.insert(one.id.clone(), External { url, user, jobs_dir }).is_some() {
-                bail!("`prometheus.external`: {} is there twice", one.id);
+                bail!("`prometheus.external`: {} is listed twice", one.id);
             }
         }
         Ok(all)
@@ -103,7 +103,7 @@ impl Prometheus {
     /// Says what is wrong before anything is run.
     pub fn check(&self) -> Result<()> {
         if !(1..=300).contains(&self.scrape_interval_seconds) {
-            bail!("`prometheus.scrape_interval_seconds` is {}: it may be 1 to 300", self.scrape_interval_seconds);
+            bail!("`prometheus.scrape_interval_seconds` must be 1 to 300 (got {})", self.scrape_interval_seconds);
         }
         self.program()?;
         self.elsewhere().map(drop)

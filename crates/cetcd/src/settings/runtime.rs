@@ -27,7 +27,7 @@ impl Runtime {
         match (self.agent, &self.agent_certificates) {
             (Some(address), Some(certificates)) => Ok(Some((address, certificates))),
             (None, None) => Ok(None),
-            _ => bail!("`runtime.agent` and `runtime.agent_certificates` go together: set both or neither"),
+            _ => bail!("`runtime.agent` and `runtime.agent_certificates` must be set together"),
         }
     }
 }

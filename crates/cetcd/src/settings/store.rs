@@ -51,11 +51,11 @@ impl Store {
         };
         ensure!(
             url.starts_with("etcd://") && endpoints.iter().all(is_address),
-            "`store.url` (--store) has the form etcd://HOST:2379,HOST:2379"
+            "`store.url` (--store) must have the form etcd://HOST:2379,HOST:2379"
         );
         ensure!(
             self.cert.is_some() == self.key.is_some() && (self.cert.is_none() || self.ca.is_some()),
-            "`store.cert` and `store.key` go together, and need `store.ca`"
+            "`store.cert` and `store.key` must be set together, and need `store.ca`"
         );
         let read = |path: &Option<PathBuf>| {
             path.as_ref()

@@ -61,7 +61,7 @@ fn a_public_address_takes_ports_and_one_that_is_all_of_them_a_name() {
     let found = range(&[address, ports]).unwrap().unwrap();
     assert_eq!((found.address.to_string().as_str(), found.first, found.last), ("192.0.2.1", 32_000, 32_001));
     for wrong in [&[address][..], &[ports], &[("NAME", "etcd.example.com")]] {
-        assert!(range(wrong).unwrap_err().to_string().contains("go together"));
+        assert!(range(wrong).unwrap_err().to_string().contains("must be set together"));
     }
     for ports in ["32000", "5-9", "33000-32000", "a-b", "1024-99999"] {
         assert!(range(&[address, ("PORTS", ports)]).is_err(), "{ports}");
@@ -145,7 +145,7 @@ fn webhooks_are_a_list_and_neither_they_nor_their_token_are_shown() {
 fn one_key_of_the_bucket_without_the_other_is_refused() {
     for (name, value) in [("CETCD_BACKUP_ACCESS_KEY_ID", "a"), ("CETCD_BACKUP_SECRET_ACCESS_KEY", "hunter2")] {
         let said = format!("{:#}", load(None, environment(&[(name, value)]), Flags::default()).unwrap_err());
-        assert!(said.contains("go together") && !said.contains("hunter2"), "{said}");
+        assert!(said.contains("must be set together") && !said.contains("hunter2"), "{said}");
     }
 }
 

@@ -68,7 +68,8 @@ pub fn remember(dir: &Path, settings: Option<&settings::Store>) -> Result<()> {
 
 /// The store that the settings name, whatever it holds.
 pub async fn connect(settings: &settings::Store) -> Result<EtcdStore> {
-    Ok(EtcdStore::open(&settings.etcd()?.context("--store names no etcd")?).await?)
+    Ok(EtcdStore::open(&settings.etcd()?.context("--store must name an etcd cluster, such as etcd://HOST:2379")?)
+        .await?)
 }
 
 /// Opens the store without its [`guard`], and only with its own master key. An empty one is started only by a data directory
@@ -82,7 +83,8 @@ pub async fn open(
     let (store, key_file, is_known) = (connect(settings).await?, dir.join(KEY_FILE), remembered(dir)?.is_some());
     ensure!(
         is_known || !dir.join(STORE_FILE).try_exists()?,
-        "{} has a store of its own, and nothing was changed: `cetcd store migrate --store URL` moves its records to etcd",
+        "{} already has its own store, so nothing was changed. Move its records to etcd with `cetcd store migrate \
+         --store URL`",
         dir.display()
     );
     let mut is_sealed = state::is_sealed(&store).await?;
@@ -103,7 +105,7 @@ pub async fn open(
         }
     }
     let advice = format!(
-        "all control planes of a store have one master key: put it at {}, or name it with --master-key",
+        "all control planes of a store must use the same master key. Put it at {}, or pass it with --master-key",
         key_file.display()
     );
     let own = match &given {
@@ -122,7 +124,7 @@ pub async fn open(
         }
         _ => {
             migrate::require_settled(&store).await?;
-            bail!("the store is sealed with another key; {advice}")
+            bail!("the store is encrypted with another master key; {advice}")
         }
     };
     if !is_known {
@@ -144,8 +146,8 @@ async fn require_empty(store: &EtcdStore) -> Result<()> {
     let Some(first) = keys.first() else { return Ok(()) };
     let shown: String = first.key.chars().take(64).collect();
     bail!(
-        "the etcd of --store holds {} keys that are not this service's, such as {shown:?}. cetcd needs an etcd for itself, and \
-         nothing was changed. Name an empty one",
+        "the etcd cluster in --store has {} keys that do not belong to this service, such as {shown:?}. Nothing was \
+         changed. cetcd needs a dedicated etcd cluster, so use an empty one",
         keys.len()
     )
 }

@@ -6,7 +6,7 @@ use cetcd_store::{passwords::RootPasswords, records};
 use super::{Subject, required, write_status};
 use crate::{Result, World};
 
-const PASSWORD: &str = "the password of root";
+const PASSWORD: &str = "the root password";
 
 /// Turns authentication on, with the wanted password, and records which one that is.
 pub(super) async fn enable(world: &World, subject: &Subject<'_>) -> Result<()> {

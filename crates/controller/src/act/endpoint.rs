@@ -39,11 +39,11 @@ pub(super) async fn while_paused(
     let id = &subject.instance.value.id;
     let held = subject.observed.endpoint.serving;
     if held && let Err(error) = world.endpoints.pause(id, longest, leaving).await {
-        tracing::info!(instance = %id, %error, "clients are not held back");
+        tracing::info!(instance = %id, %error, "cannot pause clients");
     }
     let outcome = change.await;
     if held && let Err(error) = world.endpoints.resume(id).await {
-        tracing::info!(instance = %id, %error, "clients are held back until the endpoint lets them go by itself");
+        tracing::info!(instance = %id, %error, "cannot resume clients; they stay paused until the endpoint's timeout");
     }
     outcome
 }

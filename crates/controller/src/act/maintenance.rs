@@ -85,7 +85,7 @@ fn being_removed(name: &str) -> Error {
 pub(super) async fn compact(world: &World, subject: &Subject<'_>) -> Result<()> {
     let targets = subject.targets();
     let compacted = async {
-        let revision = world.admin.status(required(targets.first(), "a member that serves")?).await?.revision;
+        let revision = world.admin.status(required(targets.first(), "a serving member")?).await?.revision;
         world.admin.compact(&targets, revision).await?;
         Ok(revision)
     };

@@ -120,7 +120,7 @@ pub(super) async fn roll(world: &World, subject: &Subject<'_>, ordinal: u32) -> 
         record.run = wanted;
         // A change that was reverted meanwhile must not restart anybody: etcd's data goes forward only.
         let txn = subject.unless_changed().then(records::put_status(&instance.id, &status));
-        settled(world.store.txn(txn).await?.succeeded, "what is wanted")?;
+        settled(world.store.txn(txn).await?.succeeded, "the desired state")?;
     }
     end(world, subject, ordinal).await
 }
@@ -150,7 +150,7 @@ pub(super) async fn abandon_upgrade(
     let cluster_id = status.cluster_id.unwrap_or_default();
     let why = subject.observed.member(ordinal).map(|member| why_down(&status, member, cluster_id)).unwrap_or_default();
     let reason = Reason::from(Fact::DoesNotServeWith { ordinal, version: version.clone() }).and(why).and(outcome);
-    tracing::warn!(instance = %instance.id, %reason, "the upgrade is abandoned");
+    tracing::warn!(instance = %instance.id, %reason, "abandoning the upgrade");
     let back_to = back_to.cloned();
     let failed = FailedUpgrade { upgrade, version, back_to, reason, at: world.clock.now() };
     status.upgrade = UpgradeState::Abandoned(failed);

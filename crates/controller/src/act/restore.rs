@@ -115,7 +115,7 @@ fn beginning(restoring: &Restoring) -> i64 {
 /// Has all data made once more, since what was made is bad: another cluster, whose revisions begin above this one's.
 async fn begin_again(world: &World, subject: &Subject<'_>, begun: &Restoring) -> Result<()> {
     let times = begun.again.as_ref().map_or(0, |again| again.times).saturating_add(1);
-    tracing::warn!(instance = %subject.instance.value.id, times, "what a restore made is bad or lost; it is made again");
+    tracing::warn!(instance = %subject.instance.value.id, times, "the restored data is invalid or lost; restoring it again");
     // Of the same restore, so that what it made before is told from what it replaces.
     let first = begun.token.split('.').next().unwrap_or_default();
     let again = Restoring {
@@ -180,7 +180,7 @@ pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<()> 
         let origin = Origin::BeforeRestore { restore: restore.id.clone() };
         snapshot_for_change(world, subject, origin).await?;
     } else {
-        tracing::info!(instance = %subject.instance.value.id, serves, "what the restore replaces is kept, but not backed up");
+        tracing::info!(instance = %subject.instance.value.id, serves, "the data that the restore replaces is kept on disk, but is not backed up");
     }
     let mut status = subject.status.value.clone();
     let restoring = required(status.restore.under_way_mut(), "the restore's record")?;
@@ -194,7 +194,7 @@ async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: 
     let id = &subject.instance.value.id;
     let now = world.clock.now();
     let refusal = Reason::from(Fact::RestoreRefused { error: error.to_string() });
-    tracing::error!(instance = %id, snapshot = restore.snapshot, %error, "a restore is refused");
+    tracing::error!(instance = %id, snapshot = restore.snapshot, %error, "refused a restore");
     let mut status = subject.status.value.clone();
     if status.cluster_id.is_some() {
         status.restore = RestoreState::Refused(restore.id.clone());
@@ -255,7 +255,7 @@ pub(super) async fn restore_members(world: &World, subject: &Subject<'_>, ordina
         world.members.swap_data(&instance.id, *ordinal, &begun.token).await?;
     }
     let seconds = world.clock.now().duration_since(since).as_secs_f64();
-    tracing::info!(instance = %instance.id, snapshot = snapshot.name, of = %snapshot.instance, seconds, "made the members' data");
+    tracing::info!(instance = %instance.id, snapshot = snapshot.name, of = %snapshot.instance, seconds, "restored the members' data");
     Ok(())
 }
 
@@ -278,14 +278,14 @@ pub(super) async fn latch(world: &World, subject: &Subject<'_>, cluster_id: u64)
 pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     let restore = wanted(subject)?;
     let (above, snapshot) = (begun(subject)?.above, snapshot(world, subject).await?);
-    let contents = required(snapshot.contents, "what the snapshot holds")?;
+    let contents = required(snapshot.contents, "the summary of the snapshot's contents")?;
     let unfit = |reason: String| Error::RestoredOtherwise { snapshot: restore.snapshot.clone(), reason };
     let mut lowest = i64::MAX;
     for member in &subject.status.value.members {
         let revision = world.admin.status(&subject.target(member.ordinal)?).await?.revision;
         if revision < contents.revision {
             let (ordinal, wanted) = (member.ordinal, contents.revision);
-            return Err(unfit(format!("member {ordinal} has revision {revision} of {wanted}")));
+            return Err(unfit(format!("member {ordinal} is at revision {revision}, expected {wanted}")));
         }
         lowest = lowest.min(revision);
     }
@@ -302,11 +302,13 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     }
     // Where one has compacted further than another the hashes say nothing: the next observation finds them alike.
     if hashes.windows(2).any(|pair| pair[0] != pair[1]) {
-        return Err(unfit(format!("its members do not hold the same keys at revision {lowest}: {hashes:?}")));
+        return Err(unfit(format!("the members have different keys at revision {lowest}: {hashes:?}")));
     }
     let version = subject.status.value.version(&subject.instance.value.spec);
     if lowest <= above && world.software.raises_revisions(version).await? {
-        return Err(unfit(format!("its keys begin at revision {lowest}, and {above} was seen before")));
+        return Err(unfit(format!(
+            "the restored cluster starts at revision {lowest}, but clients have already seen revision {above}"
+        )));
     }
     let id = &subject.instance.value.id;
     let mut status = subject.status.value.clone();

@@ -230,7 +230,7 @@ impl BackupController {
     /// Records that the storage did not remove a snapshot: it is asked again later, and everything else goes on.
     async fn refused(&self, snapshot: &Record<Snapshot>, reason: String) -> Result<BackupOutcome> {
         let (name, now) = (&snapshot.value.name, self.world.clock.now());
-        tracing::warn!(instance = %self.id, snapshot = name, reason, "a snapshot could not be removed; it is tried again");
+        tracing::warn!(instance = %self.id, snapshot = name, reason, "cannot remove a snapshot; retrying");
         let mut kept = snapshot.value.clone();
         kept.refuse_removal(reason.clone(), now);
         let txn = Txn::new()
@@ -314,7 +314,7 @@ impl BackupController {
         drop(slot);
         let restore_test = match outcome {
             None => {
-                tracing::info!(instance = %self.id, snapshot = name, "its restore test gives way, and begins again after");
+                tracing::info!(instance = %self.id, snapshot = name, "interrupted a restore test for other work; it will run again afterwards");
                 return Ok(BackupOutcome::Acted);
             }
             Some(Ok(restore_test)) => restore_test,
@@ -325,7 +325,7 @@ impl BackupController {
         if restore_test.passed {
             tracing::info!(instance = %self.id, snapshot = name, millis = restore_test.millis, "a backup passed its restore test");
         } else {
-            tracing::error!(instance = %self.id, snapshot = name, reason = restore_test.message, "a backup does not restore");
+            tracing::error!(instance = %self.id, snapshot = name, reason = restore_test.message, "a backup failed its restore test");
         }
         let event = Event::new(EventKind::DrillPassed, restore_test.at);
         let event = if restore_test.passed {

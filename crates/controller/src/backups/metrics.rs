@@ -59,23 +59,22 @@ impl BackupMetrics {
     /// Shows the metrics in `registry`.
     pub fn register(&self, registry: &mut Registry) {
         let registry = registry.sub_registry_with_prefix("cetcd_backup");
-        registry.register("snapshots", "Tries to take a snapshot, by outcome", self.snapshots.clone());
-        registry.register("snapshot_bytes", "Bytes of the snapshots that were taken", self.bytes.clone());
-        registry.register("snapshot_duration_seconds", "How long a try to take one took", self.seconds.clone());
+        registry.register("snapshots", "Snapshot attempts, by outcome", self.snapshots.clone());
+        registry.register("snapshot_bytes", "Total bytes of the snapshots taken", self.bytes.clone());
+        registry.register("snapshot_duration_seconds", "Duration of snapshot attempts", self.seconds.clone());
         registry.register("drills", FORMER_NAME, self.restore_tests.clone());
         registry.register("drill_duration_seconds", FORMER_NAME, self.restore_test_seconds.clone());
         registry.register("restore_tests", "Restore tests of backups, by outcome", self.restore_tests.clone());
         registry.register(
             "restore_test_duration_seconds",
-            "How long restoring took until it served",
+            "Time from the start of a restore until the restored member served requests",
             self.restore_test_seconds.clone(),
         );
-        let help = "When the newest good backup of an instance is from, Unix time; 0 where there is none";
+        let help = "Unix time of an instance's newest good backup, or 0 if there is none";
         registry.register("newest_good_timestamp_seconds", help, self.newest.clone());
-        let help = "When the newest backup of an instance that passed a restore test is from, Unix time; 0 where there is none";
+        let help = "Unix time of an instance's newest backup that passed a restore test, or 0 if there is none";
         registry.register("newest_proved_timestamp_seconds", help, self.verified.clone());
-        let help =
-            "When the next backup of an instance has to be there at the latest, Unix time; absent without a policy";
+        let help = "Unix time by which an instance's next backup is due; absent without a policy";
         registry.register("due_timestamp_seconds", help, self.due.clone());
         // There from the beginning: a rate of what appears with its first event misses that event.
         for good in [true, false] {

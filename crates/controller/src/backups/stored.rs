@@ -167,7 +167,7 @@ impl StoredBackups {
             Some(entry) => entry.value.to_vec(),
             None => match read_small(place.objects.as_ref(), &key_object(id)).await? {
                 Some(sealed) => {
-                    tracing::warn!(instance = %id, "the key of its backups is not in the store; taken from beside them");
+                    tracing::warn!(instance = %id, "the backup encryption key is missing from the store; using the copy in backup storage");
                     let txn = Txn::new().when(Compare::absent(context.clone())).put(context.clone(), sealed.clone());
                     self.dependencies.store.txn(txn).await?;
                     sealed
@@ -177,14 +177,14 @@ impl StoredBackups {
         };
         let plain: Zeroizing<Vec<u8>> = self.dependencies.sealer.open(&context, &sealed)?;
         let damaged =
-            || BackupError { reason: format!("the key of the backups of {id} is damaged"), cause: Cause::Damaged };
+            || BackupError { reason: format!("the backup encryption key of {id} is damaged"), cause: Cause::Damaged };
         BackupKey::from_bytes(&plain).map(Some).ok_or_else(damaged)
     }
 
     /// The same, for reading what is there.
     async fn known_key(&self, id: &InstanceId, place: &Place) -> Result<BackupKey, BackupError> {
         let unknown = || BackupError {
-            reason: format!("what the backups of {id} were encrypted with is neither in the store nor beside them"),
+            reason: format!("the backup encryption key of {id} is in neither the store nor backup storage"),
             cause: Cause::Missing,
         };
         self.key(id, place).await?.ok_or_else(unknown)
@@ -273,7 +273,7 @@ async fn read_small(objects: &dyn ObjectStore, name: &str) -> Result<Option<Vec<
     while let Some(part) = dependencies.try_next().await? {
         bytes.extend_from_slice(&part);
         if bytes.len() > MOST_KEY_BYTES {
-            return Err(BackupError { reason: format!("{name} is larger than any key"), cause: Cause::Damaged });
+            return Err(BackupError { reason: format!("{name} is too large to be a key"), cause: Cause::Damaged });
         }
     }
     Ok(Some(bytes))
@@ -286,7 +286,8 @@ async fn write_small(objects: &dyn ObjectStore, name: &str, bytes: Vec<u8>) -> R
 }
 
 fn object_id(snapshot: &Snapshot) -> Result<SnapshotId, BackupError> {
-    let bad = || BackupError { reason: format!("{:?} names no object", snapshot.object), cause: Cause::Damaged };
+    let bad =
+        || BackupError { reason: format!("{:?} is not a valid object name", snapshot.object), cause: Cause::Damaged };
     SnapshotId::parse(&snapshot.object).ok_or_else(bad)
 }
 
@@ -461,7 +462,7 @@ impl Backups for StoredBackups {
         let place = self.place_of(snapshot).await?;
         let key = self.known_key(&snapshot.instance, &place).await?;
         let missing =
-            || BackupError { reason: format!("nothing is known of {}", snapshot.name), cause: Cause::Damaged };
+            || BackupError { reason: format!("there is no record of {}", snapshot.name), cause: Cause::Damaged };
         let version = snapshot.contents.as_ref().ok_or_else(missing)?.version.clone();
         let job = |plain: PathBuf, test| async move {
             let tested = software.test_restore(&plain, &test).await;

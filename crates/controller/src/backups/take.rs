@@ -48,7 +48,7 @@ pub(crate) async fn take_now(
             Ok(login) => world.backups.take(&snapshot, &Source { login, ..source }).await,
             Err(refused) => Err(refused),
         },
-        None => Err(BackupError { reason: "no member serves that could be asked".to_owned(), cause: Cause::Passing }),
+        None => Err(BackupError { reason: "no member is serving".to_owned(), cause: Cause::Passing }),
     };
     let took = world.clock.now().duration_since(since).as_secs_f64();
     world.backup_metrics.took(taken.as_ref().ok().map(|taken| taken.contents.bytes), took);
@@ -57,7 +57,7 @@ pub(crate) async fn take_now(
             instance = %id, snapshot = snapshot.name, bytes = contents.bytes, stored = contents.stored_bytes,
             revision = contents.revision, seconds = took, "took a snapshot"
         ),
-        Err(error) => tracing::warn!(instance = %id, snapshot = snapshot.name, %error, "a snapshot was not taken"),
+        Err(error) => tracing::warn!(instance = %id, snapshot = snapshot.name, %error, "cannot take a snapshot"),
     }
     let recorded = settle(world, &snapshot, taken.as_ref()).await?;
     match taken {
@@ -108,10 +108,10 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
     // Where that is not reported, the snapshot itself shows whether it is let in.
     if let Ok(Some(false)) = world.admin.is_password(std::slice::from_ref(member), &login).await {
         let way_out = match snapshot.policy() {
-            Some(policy) => format!("give the policy `{policy}` the right ones with ModifyEtcdSnapshotPolicy"),
-            None => "take another snapshot with the right ones".to_owned(),
+            Some(policy) => format!("set the correct ones in the policy `{policy}` with ModifyEtcdSnapshotPolicy"),
+            None => "take another snapshot with the correct ones".to_owned(),
         };
-        let reason = format!("etcd does not let `{user}` in: the user or the password is wrong; {way_out}");
+        let reason = format!("etcd rejected the login of `{user}`: the user name or password is wrong; {way_out}");
         return Ok(Err(BackupError { reason, cause: Cause::Refused }));
     }
     if user != "root" {

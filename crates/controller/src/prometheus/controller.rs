@@ -104,7 +104,7 @@ impl PrometheusController {
             }
             Err(error) => {
                 if self.failure.is_none() {
-                    tracing::warn!(prometheus = %self.id, %error, "it cannot be set up; it is tried again");
+                    tracing::warn!(prometheus = %self.id, %error, "cannot set up Prometheus; retrying");
                 }
                 self.failure = Some(error.to_string());
                 Ok(PrometheusOutcome::Waiting)

@@ -43,7 +43,7 @@ pub(super) async fn reconcile(world: &PrometheusWorld) -> Result<PrometheusOutco
     let wanted = Proxy { listen: record.listen, ca: record.authority.cert.clone(), server };
     match world.watchers.ensure_proxy(Some(&wanted)).await {
         Err(PrometheusError::AddressInUse { address }) => {
-            tracing::warn!(%address, "something else listens at the address of the metrics proxy, which moves to another");
+            tracing::warn!(%address, "another process listens on the metrics proxy's address; moving the proxy to another address");
             let moved = MetricsProxy { listen: world.watchers.free_address()?, ..record.clone() };
             put(world, revision, Some(&record), &moved).await
         }

@@ -257,5 +257,5 @@ pub(crate) fn array<const N: usize>(bytes: &[u8], at: usize) -> io::Result<[u8; 
 }
 
 pub(crate) fn broken() -> io::Error {
-    io::Error::new(ErrorKind::InvalidData, "its pages make no sense")
+    io::Error::new(ErrorKind::InvalidData, "its pages are corrupt")
 }

@@ -73,12 +73,12 @@ async fn both_are_started_with_their_files_adopted_and_removed_without_a_trace()
     drop(first);
     let second = watchers(root.path()).await;
     let observation = second.observe(&id(), wanted.ours.as_ref()).await;
-    assert!(observation.problem.is_some_and(|problem| problem.contains("no answer")), "it runs, and answers nobody");
+    assert!(observation.problem.is_some_and(|problem| problem.contains("no response")), "it runs, and answers nobody");
     assert_eq!(observation.jobs.len(), 1);
     second.remove(&id()).await.unwrap();
     assert!(!folder.exists());
     let observation = second.observe(&id(), wanted.ours.as_ref()).await;
-    assert_eq!(observation.problem.as_deref(), Some("it is not started yet"));
+    assert_eq!(observation.problem.as_deref(), Some("it has not been started yet"));
 }
 
 #[tokio::test]

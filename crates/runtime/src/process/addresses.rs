@@ -60,7 +60,7 @@ impl PublicRange {
             }
         }
         Err(match refused {
-            Some((listen, error)) => Error::io(format!("find a free public port, the last being {listen}"))(error),
+            Some((listen, error)) => Error::io(format!("find a free public port (last tried: {listen})"))(error),
             None => Error::NoPublicAddress { reason: "widen `internet.ports`".to_owned() },
         })
     }
@@ -110,7 +110,7 @@ impl Addresses {
         let full = || Error::NoAddress { subnet: subnet.to_owned() };
         match self {
             Self::Block(block) => in_range(*block, u8::try_from(index).map_err(|_| full())?, taken, full),
-            Self::Ports => free_ports(taken).map_err(Error::io("find free ports of 127.0.0.1")),
+            Self::Ports => free_ports(taken).map_err(Error::io("find free ports on 127.0.0.1")),
         }
     }
 }
@@ -132,9 +132,9 @@ fn in_range(block: u8, range: u8, taken: &BTreeSet<SocketAddr>, full: impl Fn() 
     }
     // Something that listens on these ports of every address looks like a full subnet and is not.
     Err(match refused {
-        Some((ip, error)) => Error::io(format!(
-            "find a free address, the last being {ip} with ports {CLIENT_PORT} and {PEER_PORT}"
-        ))(error),
+        Some((ip, error)) => {
+            Error::io(format!("find a free address (last tried: {ip} with ports {CLIENT_PORT} and {PEER_PORT})"))(error)
+        }
         None => full(),
     })
 }

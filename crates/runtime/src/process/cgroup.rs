@@ -72,7 +72,7 @@ impl Cgroups {
         let bytes = u64::from(resources.memory_gib) << 30;
         if let Ok(controllers) = fs::read_to_string(self.root.join("cgroup.controllers")) {
             if !has(&controllers, "cpu") || !has(&controllers, "memory") {
-                return Err("the machine's control groups offer no cpu and memory controllers".to_owned());
+                return Err("the cpu and memory cgroup controllers are not available on this machine".to_owned());
             }
             return Ok(vec![Wanted {
                 group: delegated(&self.root).join(&self.own).join(member),
@@ -89,7 +89,7 @@ impl Cgroups {
             let present = mounted.join("cgroup.procs").exists();
             present
                 .then(|| within(&mounted, name).join(&self.own).join(member))
-                .ok_or_else(|| format!("{} is not a hierarchy of control groups", mounted.display()))
+                .ok_or_else(|| format!("{} is not a cgroup hierarchy", mounted.display()))
         };
         Ok(vec![
             Wanted {
@@ -114,7 +114,7 @@ impl Cgroups {
             fs::write(&path, text).map_err(|error| format!("cannot write {text:?} to {}: {error}", path.display()))
         };
         let group = &wanted.group;
-        fs::create_dir_all(group).map_err(|error| format!("cannot make {}: {error}", group.display()))?;
+        fs::create_dir_all(group).map_err(|error| format!("cannot create {}: {error}", group.display()))?;
         if wanted.is_unified {
             let mut above: Vec<_> = group.ancestors().skip(1).take_while(|dir| dir.starts_with(&self.root)).collect();
             above.reverse();
@@ -272,7 +272,7 @@ mod tests {
     fn without_control_groups_the_reason_is_reported() {
         let root = tempfile::tempdir().unwrap();
         let limits = limit(&Cgroups::new(root.path(), Path::new("/data/runtime")));
-        assert!(limits.unlimited.unwrap().contains("not a hierarchy"));
+        assert!(limits.unlimited.unwrap().contains("not a cgroup hierarchy"));
     }
 
     #[test]

@@ -152,7 +152,7 @@ impl Endpoint {
                 self.changes.bump(&instance);
             }
             if misses >= rhythm.misses && self.process.pid() == Some(pid) {
-                warn!("{trouble}; it is ended and started again");
+                warn!("{trouble}; restarting it");
                 if let Err(error) = self.process.signal(Signal::KILL) {
                     warn!("{error}");
                 }
@@ -204,11 +204,11 @@ impl Endpoint {
         }
         let reason = match (last.and_then(|status| status.error), self.process.pid()) {
             (Some(reason), _) => reason,
-            (None, Some(_)) => "it did not answer".to_owned(),
-            (None, None) => "its process does not run".to_owned(),
+            (None, Some(_)) => "it did not respond".to_owned(),
+            (None, None) => "its process is not running".to_owned(),
         };
         Err(Error::Timeout {
-            what: format!("the endpoint of {} did not listen at {} ({reason})", spec.instance, spec.listen),
+            what: format!("the endpoint of {} did not listen on {} ({reason})", spec.instance, spec.listen),
             seconds: APPLIED_WITHIN.as_secs(),
         })
     }
@@ -248,7 +248,7 @@ impl Endpoint {
             }
         };
         tokio::time::timeout(longest.min(Pause::LONGEST), quiesced).await.map_err(|_| Error::Timeout {
-            what: format!("the endpoint of {instance} did not come to rest"),
+            what: format!("the endpoint of {instance} did not finish its in-flight requests"),
             seconds: longest.as_secs(),
         })
     }
@@ -276,7 +276,7 @@ impl Endpoint {
             }
         };
         tokio::time::timeout(APPLIED_WITHIN, begun).await.map_err(|_| Error::Timeout {
-            what: format!("the endpoint of {instance} did not begin to end its connections"),
+            what: format!("the endpoint of {instance} did not start closing its connections"),
             seconds: APPLIED_WITHIN.as_secs(),
         })
     }
@@ -324,8 +324,8 @@ impl Endpoint {
         let trouble = self.trouble().or_else(|| match &status {
             Some(status) if status.serving => None,
             Some(status) => status.error.clone(),
-            None if self.process.pid().is_none() => Some("the endpoint process does not run".to_owned()),
-            None => Some(format!("the endpoint process has not said yet that it listens at {listen}")),
+            None if self.process.pid().is_none() => Some("the endpoint process is not running".to_owned()),
+            None => Some(format!("the endpoint process has not reported yet that it listens on {listen}")),
         });
         Ok(Some(EndpointView {
             listen,
@@ -385,7 +385,7 @@ impl Endpoint {
 
     async fn start(&self) -> Result<(), Error> {
         let logs = self.dir().join("log");
-        let failed = Error::io(format!("make {}", logs.display()));
+        let failed = Error::io(format!("create {}", logs.display()));
         blocking(move || files::make_dir(&logs)).await.map_err(failed)?;
         self.put_limits().await;
         self.process.start(&self.command, self.session_wrapper.as_ref(), None).await.map(drop)
@@ -442,8 +442,8 @@ fn same(status: &RouteStatus, route: &Route) -> bool {
 /// Why nothing is known of a public address, where the endpoint process is there.
 fn unresponsive(status: Option<&RouteStatus>) -> Option<String> {
     status?;
-    let text = "the endpoint process has said nothing of the public address yet; one that was started by a release \
-                without public addresses has to be ended once, and is then started again";
+    let text = "the endpoint process has not reported on the public address yet. If it was started by a release without \
+         public addresses, stop it once; it restarts automatically";
     Some(text.to_owned())
 }
 

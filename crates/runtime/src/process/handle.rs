@@ -108,7 +108,7 @@ impl Waiting {
             Self::Child(mut child) => how(child.wait().await),
             Self::Adopted(handle) => {
                 handle.wait_adopted().await;
-                "not known: it was started by an earlier process".to_owned()
+                "unknown: it was started by an earlier cetcd process".to_owned()
             }
         }
     }

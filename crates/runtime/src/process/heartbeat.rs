@@ -71,7 +71,7 @@ impl Heartbeat {
         let heard = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let unresponsive = heard.since.filter(|_| heard.pid == pid && heard.misses > 1)?;
         let seconds = unresponsive.elapsed().as_secs().max(1);
-        Some(format!("the endpoint process (pid {pid}) accepts no connections: no answer for {seconds} s"))
+        Some(format!("the endpoint process (pid {pid}) is not accepting connections: no response for {seconds} s"))
     }
 }
 

@@ -45,7 +45,7 @@ pub trait Launcher: Send + Sync + 'static {
     /// Makes data directories of a snapshot, each at its path, where nothing is. None is there before all are whole. In words
     /// why that cannot be done.
     async fn make_data(&self, _from: &PlainSnapshot, _members: Vec<MemberToMake>) -> Result<(), String> {
-        Err("what runs members here makes no data of snapshots".to_owned())
+        Err("this runtime cannot restore member data from snapshots".to_owned())
     }
 }
 

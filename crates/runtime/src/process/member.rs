@@ -177,7 +177,7 @@ impl Member {
             write_atomically(&path, revision.to_string().as_bytes(), false)
         });
         if let Err(error) = noted.await {
-            warn!(member = self.name, %error, "cannot record how it is started");
+            warn!(member = self.name, %error, "cannot record the member's start options");
         }
     }
 
@@ -207,7 +207,7 @@ impl Member {
         });
         let mut known = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(reason) = limits.unlimited.as_ref().filter(|reason| known.unlimited.as_ref() != Some(*reason)) {
-            warn!(member = self.name, "runs without its limits: {reason}");
+            warn!(member = self.name, "running without resource limits: {reason}");
         }
         *known = limits;
     }
@@ -215,7 +215,7 @@ impl Member {
     /// A place for new data. The caller holds `gone`.
     pub async fn prepare_data(&self) -> Result<PathBuf, Error> {
         let dir = self.dir().to_owned();
-        let failed = Error::io(format!("make room in {}", dir.display()));
+        let failed = Error::io(format!("prepare a new data directory in {}", dir.display()));
         blocking(move || replace::prepare(&dir)).await.map_err(failed)
     }
 

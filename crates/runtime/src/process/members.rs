@@ -243,7 +243,7 @@ impl Members for ProcessMembers {
 
     async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
         let (launcher, id) = (Arc::clone(&self.launcher), instance.clone());
-        blocking(move || launcher.end_jobs(&id)).await.map_err(Error::io(format!("end the jobs of {instance}")))?;
+        blocking(move || launcher.end_jobs(&id)).await.map_err(Error::io(format!("stop the jobs of {instance}")))?;
         for dir in [self.snapshots_dir(instance), self.quarantine_dir(instance)] {
             let failed = Error::io(format!("remove {}", dir.display()));
             blocking(move || files::remove_tree(&dir)).await.map_err(failed)?;
@@ -253,7 +253,7 @@ impl Members for ProcessMembers {
 
     async fn disks(&self) -> Result<Vec<Disk>, Error> {
         let data = Place { holds: "data", path: self.options.root.clone(), may_be_read_only: false };
-        blocking(move || Ok(measure(&[data]))).await.map_err(Error::io("look at the disks"))
+        blocking(move || Ok(measure(&[data]))).await.map_err(Error::io("measure the disks"))
     }
 
     fn changes(&self) -> broadcast::Receiver<InstanceId> {

@@ -44,7 +44,7 @@ impl Record {
     pub fn read(path: &Path) -> Option<Self> {
         let text = std::fs::read(path).ok()?;
         serde_json::from_slice(&text)
-            .inspect_err(|error| tracing::warn!("{} is not understood and replaced: {error}", path.display()))
+            .inspect_err(|error| tracing::warn!("{} is unreadable and will be replaced: {error}", path.display()))
             .ok()
     }
 

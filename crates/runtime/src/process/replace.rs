@@ -39,7 +39,10 @@ pub fn swap(dir: &Path, quarantined: &Path, ordinal: u32, token: &str) -> io::Re
         return files::remove_tree(&making);
     }
     if !making.join("member").is_dir() {
-        return Err(io::Error::new(io::ErrorKind::NotFound, format!("nothing was made at {}", making.display())));
+        return Err(io::Error::new(
+            io::ErrorKind::NotFound,
+            format!("no restored data exists at {}", making.display()),
+        ));
     }
     // Within what takes the place, so that both come at once.
     write_atomically(&making.join(MADE_BY), token.as_bytes(), true)?;

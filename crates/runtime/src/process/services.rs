@@ -139,7 +139,7 @@ impl Services {
             return Ok(());
         }
         let log = service.dir().join("log");
-        let failed = Error::io(format!("make {}", log.display()));
+        let failed = Error::io(format!("create {}", log.display()));
         blocking(move || files::make_dir(&log)).await.map_err(failed)?;
         service.start(command, self.options.session_wrapper.as_ref(), None).await.map(drop)
     }

@@ -164,7 +164,7 @@ impl Supervised {
         let (handle, ended) = match take_hold(&mut child, Identity::of).await.map_err(starting())? {
             Begun::Held(handle, ended) => (handle, ended),
             Begun::Ended(how) => {
-                warn!(process = self.name, "ended at once: {how}");
+                warn!(process = self.name, "exited immediately: {how}");
                 let quick_exits = quick_exits.saturating_add(1);
                 self.remember(Record::Exited { at: self.clock.now(), quick_exits });
                 (self.changed)();
@@ -196,7 +196,7 @@ impl Supervised {
                 _ = ended.wait_for(|ended| *ended) => return Ok(()),
                 () = done => {}
                 () = tokio::time::sleep(grace) => {
-                    warn!(process = self.name, pid = handle.identity.pid, "did not end within {grace:?} and is killed");
+                    warn!(process = self.name, pid = handle.identity.pid, "did not exit within {grace:?}; killing it");
                 }
             }
         }
@@ -204,7 +204,7 @@ impl Supervised {
         match tokio::time::timeout(AFTER_KILL, ended.wait_for(|ended| *ended)).await {
             Ok(_) => Ok(()),
             Err(_) => Err(Error::Timeout {
-                what: format!("{} (pid {}) did not end after SIGKILL", self.name, handle.identity.pid),
+                what: format!("{} (pid {}) did not exit after SIGKILL", self.name, handle.identity.pid),
                 seconds: AFTER_KILL.as_secs(),
             }),
         }
@@ -287,9 +287,9 @@ impl Supervised {
         state.live = None;
         let Some(record) = state.record.as_ref().map(|record| record.ended(self.clock.now(), asked)) else { return };
         if asked {
-            info!(process = self.name, pid, "ended as asked: {how}");
+            info!(process = self.name, pid, "exited on request: {how}");
         } else {
-            warn!(process = self.name, pid, quick_exits = record.quick_exits(), "ended: {how}");
+            warn!(process = self.name, pid, quick_exits = record.quick_exits(), "exited: {how}");
         }
         state.record = Some(record.clone());
         self.write(&record);

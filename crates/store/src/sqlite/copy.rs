@@ -27,7 +27,7 @@ pub(crate) fn copy(from: &Connection, to: &Path) -> Result<Reached> {
         .map_err(|error| Error::database("copy itself", error))?;
     File::open(to).and_then(|file| file.sync_all()).map_err(|source| file_error("flush", source))?;
     let Ok(peek) = Peek::open(to)? else {
-        return Err(Error::Damaged { path: to.to_owned(), reason: "nothing arrived".to_owned() });
+        return Err(Error::Damaged { path: to.to_owned(), reason: "the copy is empty".to_owned() });
     };
     peek.check(to)?;
     let found = peek.now()?;

@@ -51,7 +51,7 @@ impl Health {
     /// A change was written, or could have been.
     pub(super) fn good(&mut self) {
         if let Some(since) = self.since.take() {
-            tracing::info!(store = %self.path.display(), seconds = since.elapsed().as_secs(), "the store takes changes again");
+            tracing::info!(store = %self.path.display(), seconds = since.elapsed().as_secs(), "the store accepts writes again");
             self.trouble.send_replace(None);
         }
     }
@@ -73,7 +73,7 @@ impl Health {
                 format!("{} cannot be written: {}{cause}", self.path.display(), error.with_causes())
             }
         };
-        tracing::error!(reason, "the store takes no changes; members are kept running meanwhile");
+        tracing::error!(reason, "the store does not accept writes; members keep running");
         let since = self.trouble.borrow().as_ref().map_or_else(Timestamp::now, |trouble| trouble.since);
         self.since.get_or_insert_with(Instant::now);
         self.trouble.send_replace(Some(Trouble { reason, since, is_lost }));

@@ -32,7 +32,7 @@ pub(crate) fn read(database: &Path) -> Result<Option<Reached>> {
     let path = path_of(database);
     match std::fs::read(&path) {
         Ok(text) => Ok(parse(&text).or_else(|| {
-            tracing::warn!(path = %path.display(), "the mark of the store is not readable text and is written again");
+            tracing::warn!(path = %path.display(), "the store's revision marker is unreadable; rewriting it");
             None
         })),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -79,7 +79,7 @@ impl Mark {
 }
 
 fn unwritten(path: &Path, error: &io::Error) {
-    tracing::warn!(path = %path.display(), %error, "the mark of the store cannot be written: lost changes would not be noticed");
+    tracing::warn!(path = %path.display(), %error, "cannot write the store's revision marker, so lost changes would go undetected");
 }
 
 #[cfg(test)]

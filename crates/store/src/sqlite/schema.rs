@@ -183,7 +183,7 @@ fn protect(path: &Path) -> Result<()> {
                 fs::metadata(path).map_err(|source| file_error("read the mode of", path, source))?.permissions().mode();
             if mode & 0o077 != 0 {
                 fs::set_permissions(path, Permissions::from_mode(mode & 0o700))
-                    .map_err(|source| file_error("close to other users", path, source))?;
+                    .map_err(|source| file_error("restrict the permissions of", path, source))?;
             }
             Ok(())
         }

@@ -169,7 +169,7 @@ impl Writer {
         // Answers whether it was kept from it, and how much there was: a reader at work leaves some for the next time.
         match self.connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(())) {
             Ok(()) => self.upkeep.checkpointed(),
-            Err(error) => tracing::warn!(%error, "the log of the store could not be moved into the database"),
+            Err(error) => tracing::warn!(%error, "cannot checkpoint the store's WAL"),
         }
     }
 

@@ -122,7 +122,7 @@ fn examine(path: &Path, sealers: &[(&PathBuf, Sealer)]) -> Result<Option<Source>
     if peek.get(seals::CANARY).map_err(with_causes)?.is_none()
         && peek.entries(KEY_PAIRS).map_err(with_causes)?.is_empty()
     {
-        return Err("it holds no records".to_owned());
+        return Err("it contains no records".to_owned());
     }
     if let Some(why) = peek.get(migrate::UNSETTLED).map_err(with_causes)? {
         return Err(migrate::unsettled(&why).to_string());
@@ -132,7 +132,7 @@ fn examine(path: &Path, sealers: &[(&PathBuf, Sealer)]) -> Result<Option<Source>
             return describe(&peek, path, key).map(Some).map_err(with_causes);
         }
     }
-    Err("none of the master keys at hand opens it".to_owned())
+    Err("none of the available master keys opens it".to_owned())
 }
 
 fn describe(peek: &Peek, path: &Path, key: &Path) -> Result<Source> {
@@ -175,7 +175,7 @@ pub async fn put_in_place(
     let draft = dir.join("cetcd.db.recovered");
     if let Some(source) = source {
         let Ok(peek) = Peek::open(&source.store)? else {
-            return Err(Error::Damaged { path: source.store.clone(), reason: "it has gone".to_owned() });
+            return Err(Error::Damaged { path: source.store.clone(), reason: "it no longer exists".to_owned() });
         };
         // A mark that cannot be read must not keep anybody from the way out.
         let marked = mark::read(&store).ok().flatten().map_or(0, |reached| reached.incarnation);

@@ -58,7 +58,10 @@ pub async fn seal(store: &dyn Store, sealer: &Sealer) -> Result<()> {
     match store.txn(txn).await {
         // The next start makes it: nothing that runs now needs it.
         Err(error) if error.is_refusal_of_changes() => {
-            tracing::warn!(error = error.with_causes(), "the store got no canary, since it cannot be written");
+            tracing::warn!(
+                error = error.with_causes(),
+                "cannot write the store's master key check value, because the store is not writable"
+            );
             Ok(())
         }
         done => done.map(drop),

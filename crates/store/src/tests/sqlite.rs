@@ -68,7 +68,7 @@ async fn a_newer_schema_is_refused() {
     drop(connection);
     let refused = SqliteStore::open(&path).map(drop).unwrap_err();
     assert!(matches!(refused, Error::Schema { found: 99, .. }), "{refused:?}");
-    assert!(refused.to_string().contains("run cetcd 7.8.9, which wrote it"), "{refused}");
+    assert!(refused.to_string().contains("Run cetcd 7.8.9, which wrote it"), "{refused}");
 }
 
 #[tokio::test]

@@ -77,7 +77,7 @@ pub fn run(client: &Client, command: &Groups, format: Format) -> Result<()> {
                 let pairs: Vec<_> = users.iter().map(|uin| json!({ "GroupId": id, "Uin": uin })).collect();
                 client.call("AddUserToGroup", &json!({ "Info": pairs }))?;
             }
-            inform!("the group {name} is made");
+            inform!("Created group {name}.");
             Ok(())
         }
         Groups::List => {
@@ -107,7 +107,7 @@ pub fn run(client: &Client, command: &Groups, format: Format) -> Result<()> {
         }
         Groups::Delete { name } => {
             client.call("DeleteGroup", &json!({ "GroupId": id(client, name)? }))?;
-            inform!("the group {name} is deleted; its users stay");
+            inform!("Deleted group {name}. Its users were kept.");
             Ok(())
         }
     }
@@ -123,6 +123,6 @@ fn id(client: &Client, name: &str) -> Result<Value> {
     let mut groups = listed(client, "ListGroups", "GroupInfo")?.into_iter();
     match groups.find(|group| group["GroupName"] == name) {
         Some(mut group) => Ok(group["GroupId"].take()),
-        None => bail!("there is no group {name}; `cetcd access group list` shows those there are"),
+        None => bail!("group {name} does not exist. List the groups with `cetcd access group list`"),
     }
 }

@@ -71,7 +71,7 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
         }
         Policies::Delete { name } => {
             client.call("DeletePolicy", &json!({ "PolicyId": [id(client, name)?] }))?;
-            inform!("the policy {name} is deleted");
+            inform!("Deleted policy {name}.");
             Ok(())
         }
         Policies::Attach { policy, user } => {
@@ -95,10 +95,10 @@ fn write(client: &Client, name: &str, file: &PathBuf) -> Result<()> {
     };
     if let Some(present) = found(client, name)? {
         client.call("UpdatePolicy", &json!({ "PolicyId": present, "PolicyDocument": document }))?;
-        inform!("the policy {name} is changed, at once for everyone that it is attached to");
+        inform!("Updated policy {name}. The change applies immediately wherever the policy is attached.");
     } else {
         client.call("CreatePolicy", &json!({ "PolicyName": name, "PolicyDocument": document }))?;
-        inform!("the policy {name} is made; `cetcd access policy attach {name} USER` gives it to a user");
+        inform!("Created policy {name}. Attach it to a user with `cetcd access policy attach {name} USER`.");
     }
     Ok(())
 }
@@ -106,7 +106,7 @@ fn write(client: &Client, name: &str, file: &PathBuf) -> Result<()> {
 /// The ID of the policy with this name.
 pub fn id(client: &Client, name: &str) -> Result<Value> {
     let Some(id) = found(client, name)? else {
-        bail!("there is no policy {name}; `cetcd access policy list` shows those there are");
+        bail!("policy {name} does not exist. List the policies with `cetcd access policy list`");
     };
     Ok(id)
 }

@@ -60,7 +60,7 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
             for id in policies {
                 client.call("AttachRolePolicy", &json!({ "PolicyId": id, "AttachRoleName": name }))?;
             }
-            inform!("the role {name} is {}", if is_there { "changed" } else { "made" });
+            inform!("{} role {name}.", if is_there { "Updated" } else { "Created" });
             Ok(())
         }
         Roles::List => {
@@ -72,7 +72,7 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
         }
         Roles::Delete { name } => {
             client.call("DeleteRole", &json!({ "RoleName": name }))?;
-            inform!("the role {name} is deleted");
+            inform!("Deleted role {name}.");
             Ok(())
         }
         Roles::Assume { arn, session, duration } => {
@@ -88,7 +88,7 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
                 text(&made["TmpSecretKey"]),
                 text(&made["Token"])
             )?;
-            inform!("good until {}", text(&answer["Expiration"]));
+            inform!("These credentials expire at {}.", text(&answer["Expiration"]));
             Ok(())
         }
     }
@@ -108,7 +108,7 @@ fn trusting(client: &Client, trust: &[String], logins: &[String]) -> Result<Valu
     }
     for login in logins {
         let Some((provider, subject)) = login.split_once('=') else {
-            bail!("--login is PROVIDER=SUBJECT, like github=repo:me/app:ref:refs/heads/main");
+            bail!("--login must have the form PROVIDER=SUBJECT, such as github=repo:me/app:ref:refs/heads/main");
         };
         let account = text(&client.call("GetCallerIdentity", &json!({}))?["AccountId"]);
         statements.push(json!({

@@ -80,7 +80,7 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
                 client.call("AttachUserPolicy", &json!({ "PolicyId": id, "AttachUin": made["Uin"] }))?;
             }
             if policy.is_empty() {
-                inform!("{name} may do nothing yet: `cetcd access policy attach POLICY {name}` changes that");
+                inform!("{name} has no permissions yet. Grant some with `cetcd access policy attach POLICY {name}`.");
             }
             show_key(format, &made["SecretId"], &made["SecretKey"])
         }
@@ -93,7 +93,7 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
         }
         Users::Delete { name } => {
             client.call("DeleteUser", &json!({ "Name": name, "Force": 1 }))?;
-            inform!("{name} is deleted; its key pairs are not good any more");
+            inform!("Deleted user {name}. Its key pairs no longer work.");
             Ok(())
         }
     }
@@ -134,6 +134,6 @@ fn show_key(format: Format, id: &Value, secret: &Value) -> Result<()> {
         }
         Format::Json | Format::Yaml => print_data(format, &json!({ "SecretId": id, "SecretKey": secret }))?,
     }
-    inform!("the secret is not shown again");
+    inform!("Save the secret key now. It will not be shown again.");
     Ok(())
 }

@@ -95,10 +95,12 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
             Changed::By(action) => (action, true),
             Changed::AfterCreation => (SETTINGS, true),
             Changed::Switch(on, off) => {
-                ensure!(to.is_boolean(), "{field} is true or false, without quotes");
+                ensure!(to.is_boolean(), "{field} must be true or false, without quotes");
                 (if *to == true { on } else { off }, false)
             }
-            Changed::Never => bail!("{field} is {from} and cannot be changed; that takes a new instance"),
+            Changed::Never => {
+                bail!("{field} is {from} and cannot be changed. Create a new instance to use another value")
+            }
         };
         if plan.requests.last().is_none_or(|(last, _)| *last != action) {
             plan.requests.push((action, json!({ "InstanceId": in_force["InstanceId"] })));

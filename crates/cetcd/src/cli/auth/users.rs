@@ -94,7 +94,7 @@ impl FromStr for Grant {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let grant = text.split_once('=').filter(|(kind, _)| ["read", "write", "readwrite"].contains(kind));
-        let (kind, key) = grant.ok_or("it has to begin with read=, write= or readwrite=")?;
+        let (kind, key) = grant.ok_or("a permission must start with read=, write= or readwrite=")?;
         Ok(Self { kind: kind.to_owned(), key: key.to_owned() })
     }
 }
@@ -114,7 +114,7 @@ impl fmt::Display for Shown<'_> {
         write!(f, "{kind} {key}")?;
         match self.0["Scope"].as_str() {
             Some("prefix") => write!(f, "*"),
-            Some("onward") => write!(f, " and all after it"),
+            Some("onward") => write!(f, " and all later keys"),
             Some("range") => write!(f, " up to {end}"),
             _ => Ok(()),
         }
@@ -137,7 +137,9 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             }
             let password = match (password_stdin, password) {
                 (true, _) => Some(from_stdin()?),
-                (_, true) => Some(from_terminal(&format!("Password of {name}: "))?.context("no password was typed")?),
+                (_, true) => {
+                    Some(from_terminal(&format!("Password for {name}: "))?.context("no password was entered")?)
+                }
                 _ => None,
             };
             if let Some(password) = &password {
@@ -146,7 +148,8 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             client.call("SetEtcdUser", &Value::Object(wanted))?;
             if password.is_none() {
                 inform!(
-                    "a certificate lets {name} in without a password: `cetcd credentials issue {id} --user {name}`"
+                    "{name} can log in with a client certificate and no password. Issue one with `cetcd credentials \
+                     issue {id} --user {name}`."
                 );
             }
             Ok(())

@@ -266,7 +266,7 @@ impl Target {
             let all = tasks(&self.client, &self.id)?;
             let now = all.iter().find(|one| one["TaskID"] == task["TaskID"]).context("the restore task is gone")?;
             if now["LifeState"] == "failed" {
-                return Ok(Some(format!("the restore failed at {}", trouble(&self.client, now)?)));
+                return Ok(Some(format!("the restore failed. {}", trouble(&self.client, now)?)));
             }
             if now["LifeState"] != "process" {
                 return Ok(None);

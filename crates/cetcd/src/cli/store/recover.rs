@@ -100,7 +100,10 @@ pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
         return recovery.keep_current().await;
     }
     if options.files.is_empty() && recovery.is_intact().await? {
-        inform!("nothing is lost: the store in {} is whole, and its key is there", dir.path.display());
+        inform!(
+            "there is nothing to recover: the store in {} is intact and its master key is present",
+            dir.path.display()
+        );
         return Ok(());
     }
     let etcd = shared::remembered(&dir.path)?;
