@@ -155,6 +155,10 @@ def test_the_guide_brings_back_a_host_from_its_bucket_and_key(server, minio, ver
     (again,) = operator.follow("Restore a deleted or unknown instance").values()
     with Client(described(api, again.strip())["Endpoint"], credentials_of(api, again.strip(), tmp_path / "again")) as client:
         assert client.prefix("steady/").keys() >= saved["sessions"].keys()
+    key = (server.data_dir / "master.key").read_bytes()
+    operator.follow("Rotate the master key")
+    assert (server.home / "safe/master.key").read_bytes() == (server.data_dir / "master.key").read_bytes() != key
+    cetcd(server, "snapshot", "verify", "orders", "good")
     sections = [part.partition("\n")[0] for part in GUIDE.read_text().split("\n## ") if "```sh" in part]
     assert operator.followed == sections
 

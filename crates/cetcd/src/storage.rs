@@ -8,6 +8,7 @@ use cetcd_controller::backups::{Backups, StorageDependencies, StoredBackups};
 use cetcd_core::{InstanceId, backup::Snapshot, clock::SystemClock};
 use cetcd_etcd::client::LiveAdmin;
 use cetcd_gateway::service::StoredSnapshots;
+use cetcd_recovery::{StoreCopies, fence};
 use cetcd_store::{Store, seal::Sealer};
 use secrecy::ExposeSecret;
 
@@ -53,8 +54,7 @@ pub fn backups(
 ) -> Result<StoredBackups> {
     let dir = &std::path::absolute(dir)?;
     let (location, credentials) = place(settings, dir)?;
-    // Said at the start, not by the first backup.
-    storage(settings, dir)?;
+    let copies = StoreCopies::new(Arc::clone(store), storage(settings, dir)?);
     Ok(StoredBackups::new(StorageDependencies {
         store: Arc::clone(store),
         sealer: sealer.clone(),
@@ -63,6 +63,7 @@ pub fn backups(
         data_dir: dir.clone(),
         location,
         credentials,
+        fence: Box::new(move |objects| fence::around(&copies, objects)),
         clock: Arc::new(SystemClock),
         entropy: Arc::new(SystemEntropy),
     }))

@@ -10,7 +10,8 @@ use cetcd_sim::{
     storage,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B";
+const USAGE: &str =
+    "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();

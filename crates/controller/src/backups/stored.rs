@@ -1,8 +1,6 @@
 //! Backups in object storage, as [`cetcd_backup`] keeps them, each instance's under a key of its own.
-//!
-//! The key is drawn with the first backup and kept twice, sealed under the master key both times: in the store, and
-//! beside the backups, so that neither a deletion of the instance nor the loss of the store makes them noise.
 
+mod keys;
 mod places;
 mod search;
 
@@ -13,18 +11,15 @@ use std::{
 };
 
 use async_trait::async_trait;
-use bytes::Bytes;
-use cetcd_backup::{About, BackupKey, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs, store::Credentials};
+use cetcd_backup::{About, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs, store::Credentials};
 use cetcd_core::{
     Clock, Entropy, InstanceId,
     backup::{Contents, Finding, Origin, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name, location},
 };
 use cetcd_etcd::operator::EtcdOperator;
 use cetcd_runtime::Software;
-use cetcd_store::{Compare, Store, Txn, records, seal::Sealer};
-use futures::TryStreamExt;
+use cetcd_store::{Store, seal::Sealer};
 use jiff::{SignedDuration, Timestamp};
-use zeroize::Zeroizing;
 
 pub use self::search::Moved;
 use self::{
@@ -40,14 +35,14 @@ const ORPHANED_AFTER: SignedDuration = SignedDuration::from_hours(1);
 /// from another bucket.
 const ORPHAN_CONFIRMED_AFTER: SignedDuration = SignedDuration::from_hours(23);
 
-/// The largest sealed key that is read, in bytes: it has 73.
-const MOST_KEY_BYTES: usize = 1024;
-
 /// The label of a manifest that says why the snapshot was taken.
 const ORIGIN: &str = "origin";
 
 /// The label of a manifest that has the name and settings of the instance.
 const OUTLINE: &str = "outline";
+
+/// Wraps each storage that is opened, so that a superseded service cannot change it.
+pub type Fence = Box<dyn Fn(Arc<dyn ObjectStore>) -> Arc<dyn ObjectStore> + Send + Sync>;
 
 /// What [`StoredBackups`] stands on.
 pub struct StorageDependencies {
@@ -65,6 +60,8 @@ pub struct StorageDependencies {
     pub location: Location,
     /// What its service knows us by; for S3 what the environment knows where absent.
     pub credentials: Option<Credentials>,
+    /// Guards every write and deletion.
+    pub fence: Fence,
     /// Tells the time.
     pub clock: Arc<dyn Clock>,
     /// Draws keys: fit for secrets.
@@ -92,6 +89,7 @@ impl From<cetcd_backup::Error> for BackupError {
             cetcd_backup::Error::Damaged { .. } => Cause::Damaged,
             cetcd_backup::Error::NoSnapshot { .. } | cetcd_backup::Error::NoData { .. } => Cause::Missing,
             cetcd_backup::Error::Refused { .. }
+            | cetcd_backup::Error::Fenced(_)
             | cetcd_backup::Error::Url { .. }
             | cetcd_backup::Error::Newer { .. } => Cause::Denied,
             _ => Cause::Passing,
@@ -160,62 +158,6 @@ impl StoredBackups {
         self.restores().join(format!("{restore}.db"))
     }
 
-    /// The key of the instance's backups, from the store, else from beside them; `None` where it has none.
-    async fn key(&self, id: &InstanceId, place: &Place) -> Result<Option<BackupKey>, BackupError> {
-        let context = records::backup_key_key(id);
-        let sealed = match self.dependencies.store.get(&context).await? {
-            Some(entry) => entry.value.to_vec(),
-            None => match read_small(place.objects.as_ref(), &key_object(id)).await? {
-                Some(sealed) => {
-                    tracing::warn!(instance = %id, "the backup encryption key is missing from the store; using the copy in backup storage");
-                    let txn = Txn::new().when(Compare::absent(context.clone())).put(context.clone(), sealed.clone());
-                    self.dependencies.store.txn(txn).await?;
-                    sealed
-                }
-                None => return Ok(None),
-            },
-        };
-        let plain: Zeroizing<Vec<u8>> = self.dependencies.sealer.open(&context, &sealed)?;
-        let damaged =
-            || BackupError { reason: format!("the backup encryption key of {id} is damaged"), cause: Cause::Damaged };
-        BackupKey::from_bytes(&plain).map(Some).ok_or_else(damaged)
-    }
-
-    /// The same, for reading what is there.
-    async fn known_key(&self, id: &InstanceId, place: &Place) -> Result<BackupKey, BackupError> {
-        let unknown = || BackupError {
-            reason: format!("the backup encryption key of {id} is in neither the store nor backup storage"),
-            cause: Cause::Missing,
-        };
-        self.key(id, place).await?.ok_or_else(unknown)
-    }
-
-    /// The same, drawn where there is none yet; and kept beside the backups before any is written with it.
-    async fn key_to_write(&self, id: &InstanceId, place: &Place) -> Result<BackupKey, BackupError> {
-        let context = records::backup_key_key(id);
-        if self.key(id, place).await?.is_none() {
-            let drawn = BackupKey::draw(self.dependencies.entropy.as_ref());
-            let txn = Txn::new()
-                .when(Compare::absent(context.clone()))
-                .when(Compare::present(records::instance_key(id)))
-                .then(records::put_secret(&self.dependencies.sealer, &context, drawn.as_bytes()));
-            self.dependencies.store.txn(txn).await?;
-        }
-        // What is there now, whichever process drew it.
-        let key = self.known_key(id, place).await?;
-        self.keep_key_beside(id, &key, place).await?;
-        Ok(key)
-    }
-
-    /// Writes the sealed key beside the backups unless it is there.
-    async fn keep_key_beside(&self, id: &InstanceId, key: &BackupKey, place: &Place) -> Result<(), BackupError> {
-        if read_small(place.objects.as_ref(), &key_object(id)).await?.is_none() {
-            let sealed = self.dependencies.sealer.seal(&records::backup_key_key(id), key.as_bytes());
-            write_small(place.objects.as_ref(), &key_object(id), sealed).await?;
-        }
-        Ok(())
-    }
-
     /// Stores a snapshot in `place`, unless an earlier attempt did.
     async fn store_in(&self, place: &Place, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError> {
         let (id, object) = (&snapshot.instance, object_id(snapshot)?);
@@ -256,33 +198,6 @@ impl StoredBackups {
         };
         Ok(contents(&manifest))
     }
-}
-
-/// Where the sealed key is kept beside the backups.
-fn key_object(id: &InstanceId) -> String {
-    format!("{id}/key")
-}
-
-async fn read_small(objects: &dyn ObjectStore, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
-    let mut dependencies = match objects.read(name, 0).await {
-        Ok(dependencies) => dependencies,
-        Err(cetcd_backup::Error::NotFound { .. }) => return Ok(None),
-        Err(error) => return Err(error.into()),
-    };
-    let mut bytes = Vec::new();
-    while let Some(part) = dependencies.try_next().await? {
-        bytes.extend_from_slice(&part);
-        if bytes.len() > MOST_KEY_BYTES {
-            return Err(BackupError { reason: format!("{name} is too large to be a key"), cause: Cause::Damaged });
-        }
-    }
-    Ok(Some(bytes))
-}
-
-async fn write_small(objects: &dyn ObjectStore, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
-    let mut object = objects.create(name).await?;
-    object.write(Bytes::from(bytes)).await?;
-    Ok(object.finish().await?)
 }
 
 fn object_id(snapshot: &Snapshot) -> Result<SnapshotId, BackupError> {

@@ -230,7 +230,7 @@ impl Recovery {
         .await?;
         state.close().await?;
         inform!(
-            "The store continues as it is. Changes that it has lost stay lost: check `cetcd key list` and `cetcd user list` for \
+            "The store continues as it is. Changes that it has lost stay lost: check `cetcd key list` and `cetcd access user list` for \
              credentials that were deleted or disabled since."
         );
         report(&self.dir, Some(self.storage.as_ref())).await

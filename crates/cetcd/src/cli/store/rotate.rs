@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Context, Result, ensure};
 use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_etcd::client::LiveAdmin;
 use cetcd_recovery::StoreCopies;
 use cetcd_store::{
     seal::{MasterKey, Sealer},
@@ -113,6 +114,13 @@ async fn reseal_storage(dir: &Path, settings: &Settings) -> Result<()> {
     let copies = Copies::new(&state, dir, storage::storage(settings, dir)?).await?;
     copies.upload_all().await?;
     copies.audit().reseal(&old, &state.sealer).await?;
+    let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
+    for failure in storage::backups(settings, dir, &state.store, &state.sealer, admin)?.reseal_keys(&old).await? {
+        inform!(
+            "warning: cannot reseal the backup keys in {failure}. The service can still read those backups, and so can the \
+             old master key."
+        );
+    }
     copies.stored().delete_older().await?;
     state.close().await
 }

@@ -57,7 +57,7 @@ impl StoredBackups {
         if let Some((_, place)) = opened.iter().find(|(known, _)| *known == wanted) {
             return Ok(place.clone());
         }
-        let objects = store::open_with(location, credentials)?;
+        let objects = (self.dependencies.fence)(store::open_with(location, credentials)?);
         let (clock, entropy) = (Arc::clone(&self.dependencies.clock), Arc::clone(&self.dependencies.entropy));
         let repository = Repository::new(Arc::clone(&objects), clock, entropy);
         let place = Place { name: self.name_of(location), repository, objects };

@@ -1,0 +1,161 @@
+//! The key that encrypts an instance's backups.
+//!
+//! It is drawn with the first backup and kept twice, sealed with the master key: in the store, and beside the backups. So
+//! the backups stay readable after the instance is deleted or the store is lost.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use bytes::Bytes;
+use cetcd_backup::{BackupKey, ObjectStore};
+use cetcd_core::{InstanceId, backup::Snapshot};
+use cetcd_store::{Compare, Txn, records, seal::Sealer};
+use futures::TryStreamExt;
+
+use super::{StoredBackups, places::Place};
+use crate::backups::{BackupError, Cause};
+
+/// The largest sealed key that is read, in bytes: it has 73.
+const MOST_KEY_BYTES: usize = 1024;
+
+impl StoredBackups {
+    /// The key of the instance's backups, from the store or else from beside them. `None` if it has none.
+    pub(super) async fn key(&self, id: &InstanceId, place: &Place) -> Result<Option<BackupKey>, BackupError> {
+        let context = records::backup_key_key(id);
+        let open = |sealed: &[u8]| {
+            let plain = self.dependencies.sealer.open(&context, sealed)?;
+            let reason = format!("the backup encryption key of {id} is damaged");
+            BackupKey::from_bytes(&plain).ok_or(BackupError { reason, cause: Cause::Damaged })
+        };
+        if let Some(entry) = self.dependencies.store.get(&context).await? {
+            return open(&entry.value).map(Some);
+        }
+        let Some(sealed) = read_small(place.objects.as_ref(), &key_object(id)).await? else { return Ok(None) };
+        // Opened first, so that the store never takes a key that another master key sealed.
+        let key = open(&sealed)?;
+        tracing::warn!(instance = %id, "the store has no backup encryption key; using the one in backup storage");
+        let txn = Txn::new().when(Compare::absent(context.clone())).put(context.clone(), sealed);
+        self.dependencies.store.txn(txn).await?;
+        Ok(Some(key))
+    }
+
+    /// The same, for reading what is there.
+    pub(super) async fn known_key(&self, id: &InstanceId, place: &Place) -> Result<BackupKey, BackupError> {
+        let unknown = || BackupError {
+            reason: format!("the backup encryption key of {id} is in neither the store nor backup storage"),
+            cause: Cause::Missing,
+        };
+        self.key(id, place).await?.ok_or_else(unknown)
+    }
+
+    /// The same, drawn where there is none yet; and kept beside the backups before any is written with it.
+    pub(super) async fn key_to_write(&self, id: &InstanceId, place: &Place) -> Result<BackupKey, BackupError> {
+        let context = records::backup_key_key(id);
+        if self.key(id, place).await?.is_none() {
+            let drawn = BackupKey::draw(self.dependencies.entropy.as_ref());
+            let txn = Txn::new()
+                .when(Compare::absent(context.clone()))
+                .when(Compare::present(records::instance_key(id)))
+                .then(records::put_secret(&self.dependencies.sealer, &context, drawn.as_bytes()));
+            self.dependencies.store.txn(txn).await?;
+        }
+        // What is there now, whichever process drew it.
+        let key = self.known_key(id, place).await?;
+        self.keep_key_beside(id, &key, place).await?;
+        Ok(key)
+    }
+
+    /// Writes the sealed key beside the backups unless it is there.
+    pub(super) async fn keep_key_beside(
+        &self,
+        id: &InstanceId,
+        key: &BackupKey,
+        place: &Place,
+    ) -> Result<(), BackupError> {
+        if read_small(place.objects.as_ref(), &key_object(id)).await?.is_none() {
+            let sealed = self.dependencies.sealer.seal(&records::backup_key_key(id), key.as_bytes());
+            write_small(place.objects.as_ref(), &key_object(id), sealed).await?;
+        }
+        Ok(())
+    }
+
+    /// After a rotation of the master key, reseals the keys in every known location. Fails if `backup.url` cannot be
+    /// resealed. Returns the errors of other locations, which may be gone for good.
+    pub async fn reseal_keys(&self, old: &Sealer) -> Result<Vec<String>, BackupError> {
+        let store = self.dependencies.store.as_ref();
+        let (known, _) = self.known().await?;
+        let configured = self.place(None)?;
+        let mut instances = BTreeMap::from([((configured.name.clone(), None), BTreeSet::new())]);
+        for entry in &store.range(records::SNAPSHOTS).await?.entries {
+            let snapshot: Snapshot = records::decode(entry)?.value;
+            for name in self.candidates(&snapshot, &known) {
+                instances.entry((name, snapshot.bucket.clone())).or_default().insert(snapshot.instance.clone());
+            }
+        }
+        let mut failures = Vec::new();
+        for ((name, bucket), recorded) in instances {
+            let mut resealed = Ok(());
+            match self.ways_to(&name, bucket.as_deref(), &known) {
+                Ok(places) => {
+                    for place in places {
+                        resealed = self.reseal_in(&place, &recorded, old).await;
+                        if resealed.is_ok() {
+                            break;
+                        }
+                    }
+                }
+                Err(error) => resealed = Err(error),
+            }
+            match resealed {
+                Err(error) if name == configured.name => return Err(error),
+                Err(error) => failures.push(format!("{name}: {error}")),
+                Ok(()) => {}
+            }
+        }
+        Ok(failures)
+    }
+
+    /// Reseals each key in `place` that `old` opens. The keys of other services that share the storage stay as they are.
+    async fn reseal_in(&self, place: &Place, recorded: &BTreeSet<InstanceId>, old: &Sealer) -> Result<(), BackupError> {
+        let objects = place.objects.as_ref();
+        // A very large bucket cannot be listed in full. That must not keep the recorded keys from being resealed.
+        let listed = objects.list("").await.unwrap_or_else(|error| {
+            tracing::warn!(location = place.name, %error, "cannot look for the keys of backups that have no record");
+            Vec::new()
+        });
+        let unrecorded = listed.iter().filter_map(|object| InstanceId::parse(object.name.strip_suffix("/key")?));
+        for id in recorded.iter().cloned().chain(unrecorded).collect::<BTreeSet<_>>() {
+            let (name, context) = (key_object(&id), records::backup_key_key(&id));
+            if let Some(plain) = read_small(objects, &name).await?.and_then(|sealed| old.open(&context, &sealed).ok()) {
+                write_small(objects, &name, self.dependencies.sealer.seal(&context, &plain)).await?;
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Where the sealed key is kept beside the backups.
+pub(super) fn key_object(id: &InstanceId) -> String {
+    format!("{id}/key")
+}
+
+async fn read_small(objects: &dyn ObjectStore, name: &str) -> Result<Option<Vec<u8>>, BackupError> {
+    let mut dependencies = match objects.read(name, 0).await {
+        Ok(dependencies) => dependencies,
+        Err(cetcd_backup::Error::NotFound { .. }) => return Ok(None),
+        Err(error) => return Err(error.into()),
+    };
+    let mut bytes = Vec::new();
+    while let Some(part) = dependencies.try_next().await? {
+        bytes.extend_from_slice(&part);
+        if bytes.len() > MOST_KEY_BYTES {
+            return Err(BackupError { reason: format!("{name} is too large to be a key"), cause: Cause::Damaged });
+        }
+    }
+    Ok(Some(bytes))
+}
+
+async fn write_small(objects: &dyn ObjectStore, name: &str, bytes: Vec<u8>) -> Result<(), BackupError> {
+    let mut object = objects.create(name).await?;
+    object.write(Bytes::from(bytes)).await?;
+    Ok(object.finish().await?)
+}
