@@ -83,7 +83,7 @@ impl Controller {
     /// Runs until cancelled. Members and endpoints go on afterwards. `observed` is sent once every instance that
     /// was there at the start was observed: what is recorded of them is true again from then on.
     pub fn run(self, cancel: CancellationToken, observed: oneshot::Sender<()>) -> BoxFuture<'static, ()> {
-        // So it is compiled once, here, and optimised for speed (decision 0138).
+        // So it is compiled once, here, and optimised for speed (docs/design/build-and-tests.md#release).
         Box::pin(self.drive(cancel, observed))
     }
 

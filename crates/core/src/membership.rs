@@ -1,8 +1,8 @@
 //! Which entry of the cluster's member list is which of the instance's members.
 //!
 //! `etcdctl member update` changes a peer URL and leaves the ID; a member that was removed and added again keeps its URL
-//! and has another ID. So a member is known by the ID that its data is of, and by its URL only while it has no data
-//! ([0095](../../../docs/decisions/0095-a-member-is-known-by-its-id.md)).
+//! and has another ID. So a member is known by the ID that its data is of, and by its URL only while it has no data.
+//! See `docs/design/membership.md#manual-edits`.
 
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};

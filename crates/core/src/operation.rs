@@ -1,7 +1,7 @@
 //! What a person asks to be done once, such as a restart; and the pause, in which nothing is done.
 //!
-//! An operation is desired state like any other, so the planner's care for quorum and clients holds for it
-//! ([0133](../../../docs/decisions/0133-operations-and-the-pause.md)).
+//! An operation is desired state like any other, so the planner's care for quorum and clients holds for it.
+//! See `docs/design/planned-restarts.md#operations-on-request`.
 
 use std::collections::BTreeSet;
 

@@ -1,5 +1,5 @@
 //! Upgrades that no person asks for: to the newest patch of the same minor version, in the maintenance window, and only with a
-//! backup that passed its restore test ([0134](../../../docs/decisions/0134-patches-without-a-person.md)).
+//! backup that passed its restore test. See `docs/design/planned-restarts.md#automatic-patches`.
 
 use jiff::{SignedDuration, Timestamp};
 

@@ -250,7 +250,8 @@ async fn listen(
     }
 }
 
-/// Not async, so that the relay is compiled in this crate, and optimised for speed (decision 0138).
+/// Not async, so that the relay is compiled in this crate, and optimised for speed.
+/// See `docs/design/build-and-tests.md#release`.
 fn spawn_accept(listener: TcpListener, way: Way, shared: Arc<Shared>) -> JoinHandle<()> {
     tokio::spawn(accept(listener, way, shared))
 }

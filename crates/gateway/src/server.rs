@@ -45,7 +45,8 @@ const WINDOW: u32 = 256 * 1024;
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
 impl Gateway<Service> {
-    /// [`serve`](Self::serve), boxed so that it is compiled once, here, and optimised for speed (decision 0138).
+    /// [`serve`](Self::serve), boxed so that it is compiled once, here, and optimised for speed.
+    /// See `docs/design/build-and-tests.md#release`.
     pub fn run(
         &self,
         listener: TcpListener,

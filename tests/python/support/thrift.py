@@ -1,5 +1,6 @@
-"""Less processor time for the same work, where several tests and their members share a machine (decision 0143).
+"""Less processor time for the same work, where several tests and their members share a machine.
 
+See docs/design/build-and-tests.md#tests-that-share-a-machine.
 Tests that hold a time against a limit run without workers, and so without this.
 """
 

@@ -126,7 +126,7 @@ pub fn metrics_proxy(dir: PathBuf, members: PathBuf) -> Result<()> {
 
 /// Asks the system to wake this process without interrupting the process that works on that core: a member that answers many
 /// clients at once finishes that first, and all its answers are passed on in one go. Threads made later inherit it.
-/// On a core that is idle nothing changes. Decision 0063.
+/// On a core that is idle nothing changes. See `docs/design/endpoint.md#cpu-scheduling`.
 #[cfg(target_os = "linux")]
 fn let_others_finish() {
     use thread_priority::{

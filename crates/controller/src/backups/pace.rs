@@ -6,8 +6,8 @@ use std::{collections::VecDeque, convert::Infallible, time::Duration};
 use cetcd_core::backup::Origin;
 use cetcd_etcd::{Pace, admin::Target, operator::EtcdOperator};
 
-/// Bytes a second for each core beside clients. What a snapshot costs its member is in proportion to this: what was
-/// measured is in docs/decisions/0072.
+/// Bytes a second for each core while clients write. Their tail latency grows with this rate.
+/// See `docs/design/backups.md#throttling`.
 const A_CORE: u64 = 4 << 20;
 /// Between two observations of what the member has to do.
 const POLL_EVERY: Duration = Duration::from_millis(100);

@@ -1,7 +1,7 @@
 //! An observation gives way to the end of a member's process.
 //!
 //! What was asked of a cluster while its leader ended gets no answer, and is asked of each member in turn. The restart must
-//! not wait for that ([0135](../../../../docs/decisions/0135-a-leader-restarts-during-the-election.md)).
+//! not wait for that. See `docs/design/membership.md#restarting-failed-members`.
 
 use cetcd_core::InstanceId;
 use tokio::sync::broadcast::{Receiver, error::RecvError};

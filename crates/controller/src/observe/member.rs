@@ -16,7 +16,7 @@ use super::{is_not_root, target};
 use crate::{World, opened::Certificates};
 
 /// How long a member may take to answer when its leader has just ended. An election takes a second or two, and the leader can
-/// be restarted meanwhile ([0135](../../../../docs/decisions/0135-a-leader-restarts-during-the-election.md)).
+/// be restarted meanwhile. See `docs/design/membership.md#restarting-failed-members`.
 const DURING_ELECTION: Duration = Duration::from_millis(300);
 
 /// What is observed of the member, and what it said where it does not let the control plane in. Where the runtime shows

@@ -28,7 +28,8 @@ pub trait Decode: DeserializeOwned {
     }
 }
 
-/// A generic parser is compiled again in each crate that uses it, and that of these types has 600 kB (decision 0138).
+/// A generic parser is compiled again in each crate that uses it, and that of these types has 600 kB.
+/// See `docs/design/build-and-tests.md#release`.
 macro_rules! compiled_here {
     ($($record:ty),*) => {$(
         impl Decode for $record {
