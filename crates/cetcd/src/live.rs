@@ -25,7 +25,7 @@ use cetcd_runtime::process::{Place, measure};
 use cetcd_store::records;
 
 /// How long an observation of file systems may take.
-const POLL_EVERY: Duration = Duration::from_secs(2);
+const DISKS_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Live members, asked with the certificates that the controller has opened.
 pub struct Live {
@@ -91,8 +91,8 @@ impl LiveMembers for Live {
         let places = self.places.clone();
         // One that does not answer, as a network's may, does not delay the others.
         let own = tokio::task::spawn_blocking(move || measure(&places));
-        let own = tokio::time::timeout(POLL_EVERY, own);
-        let of_members = tokio::time::timeout(POLL_EVERY, self.world.members.disks());
+        let own = tokio::time::timeout(DISKS_TIMEOUT, own);
+        let of_members = tokio::time::timeout(DISKS_TIMEOUT, self.world.members.disks());
         let (own, of_members) = tokio::join!(own, of_members);
         let own = own.ok().and_then(Result::ok).unwrap_or_default();
         merged(own.into_iter().chain(of_members.ok().and_then(Result::ok).unwrap_or_default()))

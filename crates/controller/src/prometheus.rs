@@ -61,13 +61,13 @@ impl PrometheusWorld {
         let tracker = TaskTracker::new();
         let mut loops: BTreeMap<PrometheusId, tokio::task::JoinHandle<()>> = BTreeMap::new();
         let mut revisions = self.view.subscribe();
-        tracker.spawn(keep(BackupController::Proxy, self.clone(), cancel.clone()));
+        tracker.spawn(keep(MonitoringController::Proxy, self.clone(), cancel.clone()));
         loop {
             revisions.borrow_and_update();
             loops.retain(|_, running| !running.is_finished());
             for id in self.known() {
                 loops.entry(id.clone()).or_insert_with(|| {
-                    let controller = BackupController::Prometheus(PrometheusController::new(self.clone(), id));
+                    let controller = MonitoringController::Prometheus(PrometheusController::new(self.clone(), id));
                     tracker.spawn(keep(controller, self.clone(), cancel.clone()))
                 });
             }
@@ -86,13 +86,13 @@ impl PrometheusWorld {
     }
 }
 
-/// What is observed again and again.
-enum BackupController {
+/// The controller of one Prometheus, or of the metrics proxy.
+enum MonitoringController {
     Prometheus(PrometheusController),
     Proxy,
 }
 
-impl BackupController {
+impl MonitoringController {
     async fn reconcile(&mut self, world: &PrometheusWorld) -> Result<PrometheusOutcome> {
         match self {
             Self::Prometheus(controller) => controller.reconcile().await,
@@ -109,7 +109,7 @@ impl BackupController {
     }
 }
 
-async fn keep(mut controller: BackupController, world: PrometheusWorld, cancel: CancellationToken) {
+async fn keep(mut controller: MonitoringController, world: PrometheusWorld, cancel: CancellationToken) {
     let (mut revisions, mut ended) = (world.view.subscribe(), world.watchers.changes());
     loop {
         revisions.borrow_and_update();
