@@ -1,78 +1,78 @@
-# Every target is a script in scripts/: read that one. `make` alone says what there is.
+# Each target runs a script in scripts/. `make` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
 .PHONY: help up down check test e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 
-help:  ## this list
+help:  ## list the targets
 	@echo 'cetcd: a managed etcd service that you run yourself'
 	@echo
 	@sed -n 's/^\([a-z0-9-]*\):.*## /  make \1|/p' $(MAKEFILE_LIST) | awk -F '|' '{ printf "%-23s %s\n", $$1, $$2 }'
 	@echo
-	@echo 'CETCD_DATA_DIR (.cetcd here) and CETCD_LISTEN (127.0.0.1:8379) move what up and down work on.'
+	@echo 'Set CETCD_DATA_DIR (default .cetcd) and CETCD_LISTEN (default 127.0.0.1:8379) to run up and down with another directory or address.'
 
-up:  ## build, serve in the background, make a three-member cluster, write and read a key (RELEASE=1: optimised)
+up:  ## build, start the service, create a three-member cluster, write and read a key (RELEASE=1: optimised build)
 	@scripts/up
 
-down:  ## delete the clusters, stop everything, remove the data
+down:  ## delete the clusters, stop the service and remove its data
 	@scripts/down
 
-check: lint  ## lint and the fast tests; run it before each commit
+check: lint  ## run the linters and the fast tests; do this before each commit
 	@scripts/test --fast
 
-test:  ## the Rust tests, then the official clients against the built server (see tests/README.md)
+test:  ## run the Rust tests, then the short client tests (tests/README.md lists what this leaves out)
 	@scripts/test
 
-e2e:  ## only the official clients against the built server, in their long forms
+e2e:  ## run the long client tests
 	@scripts/test --e2e
 
-e2e-remote:  ## the official clients against a server whose members run under an agent, in another process
+e2e-remote:  ## run the client tests with members under an agent
 	@scripts/test --remote
 
-night:  ## seven real faults as a person on call sees them, in the console and the CLI
+night:  ## inject seven faults, and check how the console and the CLI report them
 	@bash -c '. scripts/lib.sh && need_cargo && build_server' && tests/run -m night -s
 
-e2e-kubernetes:  ## members as pods on a real Kubernetes with three nodes: lives, faults, the chart (as root)
+e2e-kubernetes:  ## test members as pods, node failures and the chart on a local three-node Kubernetes (needs root)
 	@scripts/e2e-kubernetes
 
-kubernetes-up:  ## start that Kubernetes, with the images of cetcd and etcd (as root)
+kubernetes-up:  ## start that Kubernetes cluster, with the cetcd and etcd images (needs root)
 	@scripts/e2e-kubernetes --up
 
-kubernetes-down:  ## end it, and remove all that it held
+kubernetes-down:  ## stop that Kubernetes cluster and delete its data
 	@scripts/bed/bed down
 
-kubernetes:  ## clusters under a real API server of Kubernetes: changes, deaths, restores (builds it first)
+kubernetes:  ## build kube-apiserver, and test it on a cetcd cluster during changes, crashes and restores
 	@scripts/kubernetes
 
-lint:  ## formatting, clippy, rustdoc, spelling, dependency licences, file lengths, ruff, mypy and Biome
+lint:  ## check formatting, clippy, rustdoc, spelling, dependency licences, file lengths, ruff, mypy and Biome
 	@scripts/lint
 
-bench:  ## measure against hand-started etcd, bare hyper, direct connections and etcd's own tools
+bench:  ## compare with etcd started by hand, bare hyper, direct connections, HAProxy and etcd's backup tools
 	@scripts/bench
 
 scale:  ## measure a service with 1,000 and 10,000 instances of simulated members
 	@scripts/scale
 
-recovery:  ## time recoveries and planned changes against their targets, and update the page of recovery times
+recovery:  ## time recoveries and planned changes against their targets, and update docs/recovery-times.md
 	@scripts/recovery
 
-sim:  ## 100,000 seeded lives of instances against the real controller and planner
+sim:  ## run 100,000 simulated scenarios against the real controller and planner
 	@scripts/sim
 
-dist:  ## pack a release: a tarball, a package for Debian and Ubuntu with its service, an OCI image, an SBOM
+dist:  ## build the release files: a tarball, a Debian package, an OCI image and an SBOM
 	@scripts/dist
 
-image: dist  ## the same; the image is target/dist/*.oci.tar
+image: dist  ## build the release files; the container image is target/dist/*.oci.tar
 
-docs:  ## write the reference pages from the code, and build the site in target/site
+docs:  ## generate the reference pages, and build the site in target/site
 	@bash -c '. scripts/lib.sh && need_cargo && build_server' && scripts/docs && scripts/docs --site target/site
 
-console:  ## build the web console into what the binary serves (needs Node)
+console:  ## build the web console into crates/gateway/assets (needs Node)
 	@scripts/console build
 
-pictures:  ## take the pictures of docs/images anew
+pictures:  ## retake the screenshots in docs/images
 	@scripts/console look
 
-versions:  ## bring every etcd version that the tests use
+versions:  ## install every etcd version that the tests use
 	@scripts/versions

@@ -289,7 +289,7 @@ def test_a_member_whose_data_is_wiped_is_replaced_and_votes_again(own_server, ve
             took = time.monotonic() - begun
             writer.wait_for(5)
         at_once = "while it runs" if state == "running" else "while `cetcd serve` is down"
-        recovered(f"a member's data directory is deleted {at_once}", "three vote again", took, writer.longest_gap(begun, begun + took))
+        recovered(f"a member's data directory is deleted {at_once}", "there are three voters again", took, writer.longest_gap(begun, begun + took))
         settled(server, instance, certificates, version, [1, 2, 3])
         writer.nothing_lost()
         intact(etcd["Endpoint"], certificates, kept)

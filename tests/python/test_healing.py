@@ -78,9 +78,9 @@ def test_a_quorum_that_is_lost_for_good_is_gone_on_without_where_that_is_set(aut
         took = time.monotonic() - begun
     until("three members serve", lambda: described(api, instance)["Status"] == "running" and len(listed(version, etcd["Endpoint"], certificates)) == 3, 60, 0.1)
     whole = time.monotonic() - begun
-    lost_for_good = "two of three and their data are lost, `recovery.policy` is `automatic`"
+    lost_for_good = "two members lose their data, automatic recovery"
     recovered(lost_for_good, "the endpoint serves", took, took)
-    recovered(lost_for_good, "three vote again", whole)
+    recovered(lost_for_good, "there are three voters again", whole)
 
     def nobody_is_forced():
         running = server.processes("etcd")
@@ -160,7 +160,7 @@ def test_a_lost_quorum_waits_for_a_person_who_can_ask_what_would_be_lost(own_ser
 
     api = Sdk(server)
     until("the recovery is done", over, 90, 0.1)
-    recovered("the same, `manual`, from the request on, with a kill of `cetcd serve`", "three vote again", time.monotonic() - begun)
+    recovered("two members lose their data, manual recovery, `cetcd serve` is killed during it", "there are three voters again", time.monotonic() - begun)
     settled(server, instance, certificates, version, [1, 2, 3])
     with Client(etcd["Endpoint"], certificates) as client:
         found = client.prefix("kept/")
@@ -217,7 +217,7 @@ def test_a_follower_whose_database_was_changed_is_quarantined_and_replaced(own_s
 
     until(f"{name} is replaced", replaced, 180, 0.2)
     until_idle(api, instance)
-    recovered("a follower's database is changed", "another is in its place and votes", time.monotonic() - begun)
+    recovered("a follower's database is corrupted", "its replacement is a voter", time.monotonic() - begun)
     settled(server, instance, certificates, version, [1, 2, 3])
     aside = list((server.data_dir / "runtime/aside" / instance).iterdir())
     assert len(aside) == 1 and aside[0].name.endswith(f"-{name.rsplit('-', 1)[1]}") and (aside[0] / "member").is_dir(), aside

@@ -75,7 +75,7 @@ def test_a_member_whose_node_is_gone_is_replaced_under_a_new_ordinal_and_its_cla
         until_status(api, instance, "running", REPLACE_AFTER + 90)
         took = time.monotonic() - gone - REPLACE_AFTER
     writer.nothing_lost()
-    recovered("a node is gone for good", "another member votes, counted from `replace_after`", took)
+    recovered("a node is gone for good", "a replacement is a voter, counted from `replace_after`", took)
     assert {name for name, _, learner in listed(version, endpoint, certificates) if not learner} == {f"{instance}-etcd-{n}" for n in (0, 1, 3)}
     assert kubectl.of(instance, "pvc", "cetcd/data=quarantined").keys() == {f"{instance}-2"}
     assert f"{instance}-2" in health(api, instance)["QuarantineSettled"]["Reason"]
@@ -111,7 +111,7 @@ def test_members_come_back_after_a_power_loss_of_all_nodes_without_a_control_pla
                 bed(word, node)
         begun, written = time.monotonic(), len(writer.times)
         until("it takes writes again", lambda: len(writer.times) > written, 120)
-        recovered("all nodes lose their power", "the first write, counted from their start", time.monotonic() - begun)
+        recovered("all nodes lose power", "a write is acknowledged, counted from power-on", time.monotonic() - begun)
     pod_server.start()
     until_status(Sdk(pod_server), instance, "running")
     writer.nothing_lost()
@@ -159,7 +159,7 @@ def test_clients_notice_nothing_while_the_api_server_and_the_control_plane_are_d
         begun = time.monotonic()
         until("the member is back", client.answers, 30, 0.05)
         took = time.monotonic() - begun
-    recovered("etcd is killed, without API server and control plane", "it serves", took)
+    recovered("etcd is killed while the API server and cetcd are down", "it serves", took)
     api = Sdk(pod_server.start())
     assert not health(api, instance)["MembersObserved"]["Holds"], "not seen is not absent"
     bed("api", "start")
@@ -174,7 +174,7 @@ def test_of_three_control_planes_only_the_newest_leader_is_obeyed(version, tmp_p
             took = []
             for _ in range(3):
                 took.append(takeover(servers, instance))
-                recovered("the leading control plane is killed", "another acts", took[-1])
+                recovered("the leading control plane is killed", "another replica takes over", took[-1])
                 until_idle(Sdk(servers[0]), instance)
             with paused_amid_a_roll(servers, instance) as others:
                 time.sleep(60 / SHORTENED)

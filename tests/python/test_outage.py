@@ -42,7 +42,7 @@ def test_a_cluster_whose_members_all_end_or_are_restored_takes_writes_again_with
     server.process.wait()
     server.start()
     rebooted = first_put(etcd["Endpoint"], certificates, begun)
-    recovered(f"everything is killed and `cetcd serve` started again, as by a reboot, {size} members", "a write is acknowledged", rebooted, rebooted)
+    recovered(f"simulated reboot: all processes are killed and `cetcd serve` restarts, {size} members", "a write is acknowledged", rebooted, rebooted)
     taken(api, instance, "small")
     begun = time.monotonic()
     restored(api, {"InstanceId": instance, "SnapshotName": "small"})

@@ -150,7 +150,7 @@ def test_no_write_fails_while_serve_is_killed_and_started_again(own_server, vers
             server.start()
             took = time.monotonic() - begun
             writer.wait_for(200)
-            recovered("`cetcd serve` is killed and started again", "the API serves", took, writer.gap)
+            recovered("`cetcd serve` is killed and restarted", "the API serves", took, writer.gap)
     assert not writer.failed, writer.failed[:5]
     nothing_lost(writer, certificates)
     assert {process.pid for process in server.data_plane()} == before

@@ -60,12 +60,12 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     // Without the lots that etcd draws at its first start (see bench/README.md).
     let (fastest, fastest_by_hand) = (extremes(&ours).0, extremes(&theirs).0);
     section.rows.push(
-        Row::new("the same, the fastest turn of each", seconds(fastest))
+        Row::new("create → first write, fastest round", seconds(fastest))
             .against(format!("by hand {}", seconds(fastest_by_hand)))
             .ratio_to_hold(fastest / fastest_by_hand, Target::AtMost(1.15)),
     );
-    section.rows.push(Row::new("create → the last of the members is started", spread_seconds(&starting)));
-    section.rows.push(Row::new("create → all five steps", spread_seconds(&complete)));
+    section.rows.push(Row::new("create → last member started", spread_seconds(&starting)));
+    section.rows.push(Row::new("create → task finished", spread_seconds(&complete)));
     section.sample("first_write_seconds", &ours);
     section.sample("last_member_started_seconds", &starting);
     section.sample("all_steps_seconds", &complete);

@@ -102,7 +102,7 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         .push(Row::new("its latency, p50 / p99", ours.latency()).against(format!("bare hyper {}", theirs.latency())));
     let processor_ratio = median(&ours.processor_microseconds) / median(&theirs.processor_microseconds);
     section.rows.push(
-        Row::new("the server's processor time for a request", ours.processor())
+        Row::new("server CPU time per request", ours.processor())
             .against(format!("bare hyper {}", theirs.processor()))
             .ratio(processor_ratio),
     );

@@ -108,12 +108,9 @@ fn report(section: &mut Section, connections: usize, ours: &Side, theirs: &Side)
             .ratio_to_hold(ratio(|side| &side.p99), Target::AtMost(1.1)),
     );
     section.rows.push(
-        Row::new(
-            format!("the relay's processor time for a read, {plural}"),
-            format!("{:.1} µs", median(&ours.processor)),
-        )
-        .against(format!("HAProxy {:.1} µs", median(&theirs.processor)))
-        .ratio_to_hold(ratio(|side| &side.processor), Target::AtMost(1.1)),
+        Row::new(format!("proxy CPU time per read, {plural}"), format!("{:.1} µs", median(&ours.processor)))
+            .against(format!("HAProxy {:.1} µs", median(&theirs.processor)))
+            .ratio_to_hold(ratio(|side| &side.processor), Target::AtMost(1.1)),
     );
     for (name, side) in [("endpoint", ours), ("haproxy", theirs)] {
         section.sample(&format!("{name}_reads_per_second_{connections}"), &side.per_second);

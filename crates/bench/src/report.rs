@@ -148,7 +148,7 @@ impl Report {
         for section in &self.sections {
             for row in &section.rows {
                 let ratio = row.ratio.map_or_else(String::new, |ratio| format!("{ratio:.2}"));
-                let verdict = row.holds.map_or("", |holds| if holds { "holds" } else { "**missed**" });
+                let verdict = row.holds.map_or("", |holds| if holds { "met" } else { "**missed**" });
                 table.add_row([&row.measure, &row.cetcd, &row.compared, &ratio, &row.target_text(), verdict]);
             }
             if let Some(why) = &section.failed {

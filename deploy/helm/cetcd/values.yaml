@@ -1,72 +1,82 @@
-# Where the images are: REGISTRY/cetcd from `make image`, and REGISTRY/etcd, the etcd project's own, unmodified.
+# The registry that has the cetcd image (`make image`) as REGISTRY/cetcd, and the official etcd images as REGISTRY/etcd.
 registry: localhost
-# The whole name of cetcd's image, in place of REGISTRY/cetcd:VERSION.
+# The full name of the cetcd image. If empty, it is REGISTRY/cetcd:VERSION.
 image: ""
 
 etcd:
-  # The versions on offer, each as REGISTRY/etcd:VERSION.
+  # The etcd versions that instances can use. Each needs the image REGISTRY/etcd:VERSION.
   versions: [v3.5.30, v3.6.17]
-  # Further versions, or other images for those, best by digest: {v3.6.17: "example.com/etcd@sha256:…"}
+  # Images for more versions, or replacements for the images above. Prefer digests.
+  # Example: {v3.6.17: "example.com/etcd@sha256:…"}
   images: {}
 
-# Each network is a namespace for instances. The service has rights there, and nowhere else.
+# Each network (VPC) has a namespace for its instances. cetcd can manage objects only in these namespaces.
 networks:
   - id: vpc-abcd1234
     namespace: etcd
-    # The cluster's default where empty.
+    # The storage class of the members' volumes. If empty, the default storage class is used.
     storageClass: ""
-    # `proxy` puts two pods in front of each instance, so that clients do not notice planned changes.
+    # `service` or `proxy`. `proxy` runs two proxy pods in front of each instance, so that no request fails during planned changes.
     endpoint: service
-    # A subnet may have `nodeZone`, the label topology.kubernetes.io/zone of its nodes, and a `storageClass`.
+    # A subnet can also set `storageClass`, and `nodeZone` to select nodes by the label topology.kubernetes.io/zone.
     subnets:
       - {id: subnet-abcd1234, zone: 1}
       - {id: subnet-abcd2345, zone: 2}
       - {id: subnet-abcd3456, zone: 3}
-# They stay when the chart is uninstalled, and so do the instances in them.
+# Create the networks' namespaces. Uninstalling the chart keeps them and the instances in them.
 createNamespaces: true
 # How long a member may be unreachable before it is replaced.
 replaceAfter: 5m
-# The one right in the whole cluster. Without it, leadership moves at an eviction and not at the cordon before.
+# Let cetcd list and watch nodes, its only cluster-wide permission. It can then transfer leadership when a node is cordoned.
+# Otherwise, leadership moves only when the pod is evicted.
 readNodes: true
-# Follow resources of the kind EtcdInstance.
+# Manage instances from EtcdInstance resources.
 customResources: true
-# Only pods with the label client.cetcd/INSTANCE=true may connect to an instance.
+# Allow only pods with the label client.cetcd/ID=true to connect to the instance with that ID.
 labelledClients: false
-# Refuse that people delete the pods and claims of members. Evictions go on.
+# Reject manual deletion of a member's pod or PVC, unless it has the label cetcd/may-delete=true. Evictions still work.
 protectMembers: false
 
+# The metadata store, in which cetcd keeps its own records.
 store:
-  # sqlite: one replica, on a claim. etcd: several, over the etcd at `url`; over three pods of this chart where that is empty.
+  # `sqlite` runs one cetcd replica with a PVC. `etcd` runs several replicas that share an etcd cluster.
   kind: sqlite
+  # The number of cetcd replicas if `kind` is `etcd`.
   replicas: 3
+  # Your own etcd cluster, as etcd://HOST:2379,…. If empty, the chart runs three etcd pods.
   url: ""
-  # A Secret with ca.crt, tls.crt and tls.key for that URL.
+  # A Secret with ca.crt, tls.crt and tls.key for connecting to `url`.
   tlsSecret: ""
-  # Of the chart's own etcd; 3.6 or later.
+  # The version of the chart's etcd pods. It must be 3.6 or later.
   version: v3.6.17
-  # One of its members lost its claim, and was removed and added again with etcdctl.
+  # Set this if one of those pods lost its PVC, after you have removed and added its member with etcdctl.
   joining: false
+  # The size and storage class of the store's PVCs.
   size: 10Gi
   storageClass: ""
 
 backup:
-  # s3://BUCKET/PREFIX?… or cos://…. Needed with several replicas; with SQLite, backups are on its claim otherwise.
+  # Where backups are stored: s3://BUCKET/PREFIX?… or cos://BUCKET/PREFIX?…
+  # Required with several replicas. If empty, backups are stored on the PVC of the SQLite store.
   url: ""
   # A Secret with CETCD_BACKUP_ACCESS_KEY_ID and CETCD_BACKUP_SECRET_ACCESS_KEY.
   secret: ""
 
-# The chart makes these two where they are empty. Name them where it is rendered without a cluster, as by Argo CD.
-# A Secret with master.key, 32 random bytes. Keep a copy elsewhere: no backup can be read without it.
+# The chart generates the next two Secrets unless you name your own. Name your own if the chart is rendered without
+# access to the cluster, as Argo CD does.
+# A Secret with master.key, which is 32 random bytes. Keep a copy elsewhere. Backups cannot be read without it.
 masterKeySecret: ""
-# A Secret with ca.crt, tls.crt and tls.key of the API, for RELEASE.NAMESPACE.svc and localhost.
+# A Secret with ca.crt, tls.crt and tls.key for the API. The certificate must cover RELEASE.NAMESPACE.svc and localhost.
 tlsSecret: ""
 
-# Further settings, as TOML: docs/settings.md.
+# More cetcd settings, as TOML. See docs/settings.md.
 settings: ""
+# The resources of each cetcd pod.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 
-# A ServiceMonitor for the service and a PodMonitor for members, and the namespace of the Prometheus that reads them.
 monitoring:
+  # Create a ServiceMonitor for cetcd and a PodMonitor for the members. Requires the Prometheus Operator.
   enabled: false
+  # The namespace of your Prometheus. Network policies allow it to scrape the members.
   namespace: monitoring

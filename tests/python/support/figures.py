@@ -46,7 +46,7 @@ def table(lines):
     for line in map(json.loads, lines):
         if "until" in line:
             rows.setdefault((line["what"], line["until"]), []).append(line)
-    shown = [("what happens", "until", "median (all)", "times", "clients were without, at most")]
+    shown = [("fault", "measured until", "median (range)", "samples", "longest gap in writes")]
     for (what, until), found in rows.items():
         gaps = [one["gap"] for one in found if one["gap"] is not None]
         without = _time(max(gaps)) if gaps else ""

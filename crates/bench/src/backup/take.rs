@@ -87,13 +87,13 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     );
     let (all, anonymous): (Vec<_>, Vec<_>) = grown.iter().map(|growth| (growth.all, growth.anonymous)).unzip();
     let most = Resident { all: extremes(&all).1, anonymous: extremes(&anonymous).1 };
-    section.rows.push(Row::new("what serve grows by while it runs, the most of all", most.to_string()).figure_to_hold(
+    section.rows.push(Row::new("peak memory growth of serve during the snapshot", most.to_string()).figure_to_hold(
         most.all,
         "MiB",
         Target::AtMost(64.0),
     ));
     section.rows.push(Row::new(
-        "what is stored of it; its restore test, on one core",
+        "stored size; restore test time on one core",
         format!("{:.2} GB; {}", number(stored) / 1e9, seconds(verification)),
     ));
     section.sample("snapshot_bytes_per_second", &ours);

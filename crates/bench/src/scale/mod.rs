@@ -85,7 +85,7 @@ pub async fn measure(scale: &Scale, dir: &Path, revision: Option<String>) -> Res
     if let [first, .., last] = &all[..] {
         let each = |figures: &Figures| figures.cores / number(figures.instances as u64);
         let ratio = each(last) / each(first);
-        let measure = format!("processor time an instance, {} against {}", last.instances, first.instances);
+        let measure = format!("CPU time per instance, {} against {}", last.instances, first.instances);
         section.rows.push(Row::new(measure, "").ratio_to_hold(ratio, Target::AtMost(1.2)));
     }
     if let Some(count) = scale.instances.last() {
@@ -109,10 +109,10 @@ fn rows(figures: &Figures) -> Vec<Row> {
     };
     vec![
         row("resident memory at rest", *resident, "MiB", 400.0),
-        row("processor at rest", cores * 100.0, "% of a core", 25.0),
+        row("CPU at rest", cores * 100.0, "% of a core", 25.0),
         row("start → ready", *ready, "s", 5.0),
         row("a change → its first effect, median", median(acted), "ms", 200.0),
-        row(&format!("{killed} members end at once → the last is started"), *restarted, "s", 10.0),
+        row(&format!("{killed} members crash at once → all restarted"), *restarted, "s", 10.0),
         row("DescribeEtcdInstances, p99", *describe, "ms", 5.0),
         row("DescribeEtcdTasks, p99", *tasks, "ms", 10.0),
     ]

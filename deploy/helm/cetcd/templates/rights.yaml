@@ -59,7 +59,7 @@ spec:
         request.userInfo.username in ['system:serviceaccount:{{ .Release.Namespace }}:{{ .Release.Name }}', 'system:kube-controller-manager', 'system:kube-scheduler']
         || request.userInfo.groups.exists(group, group in ['system:nodes', 'system:serviceaccounts:kube-system'])
         || 'cetcd/may-delete' in oldObject.metadata.labels
-      message: This belongs to a member of an etcd cluster. If you mean it, label it cetcd/may-delete=true first.
+      message: This object belongs to an etcd member. To delete it anyway, first add the label cetcd/may-delete=true.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding
