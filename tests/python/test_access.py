@@ -197,7 +197,7 @@ def test_no_action_is_open_to_an_ended_session_or_from_where_the_account_denies_
     until("it may be used from elsewhere only", lambda: code_of(outside.listed) == "IpNotInWhitelist", 10, 0.2)
     cetcd(server, "account", "sources", team["Account"], "--deny", "127.0.0.0/8")
     until("it is denied here", lambda: code_of(outside.listed) == "IpInBlacklist", 10, 0.2)
-    assert "all, but not 127.0.0.0/8" in cetcd(server, "account", "list")
+    assert "all, except 127.0.0.0/8" in cetcd(server, "account", "list")
     until("it has ended", lambda: code_of(ended.listed) == "AuthFailure.TokenFailure", 10, 0.2)
     answers = {name: (answer(ended, *call)[0], answer(outside, *call)[0]) for call in every_action(server) for name in call[1:2]}
     assert len(answers) > 80

@@ -75,7 +75,8 @@ def test_a_change_that_failed_is_told_with_its_reason_and_an_exit_code(server, v
         until("the resize has begun", begun, 20, 0.1)
         cetcd(server, "delete", instance)
         told = resize.result(30)
-    assert 'task "Resize" failed' in told and "cancelled because the instance is being deleted" in told and "done after" not in told, told
+    assert 'task "Resize" failed' in told and "done after" not in told, told
+    assert "cancelled because the instance is being deleted" in told, told
 
 
 def test_an_upgrade_without_a_version_goes_as_far_as_one_step_leads(server):

@@ -277,7 +277,7 @@ def test_all_keeps_a_survivor_and_latest_falls_back_for_a_new_instance(own_serve
     for process in others:
         shutil.rmtree(process.flag("data-dir"))
     server.start()
-    until("the quorum is lost", lambda: "no quorum" in cetcd(server, "status"))
+    until("the quorum is lost", lambda: "has lost quorum" in cetcd(server, "status"))
     line = restore_all(server, "--timeout", "2", code=1)["orders"]
     assert line["Result"] == "failed" and "newer data than any snapshot" in line["Detail"]
     assert list(member_processes(server, instance).values()) == [survivor]

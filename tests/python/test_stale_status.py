@@ -46,7 +46,7 @@ def test_without_a_leader_nothing_looks_healthy(version, tmp_path):
             for command in (["status"], ["status", "orders"], ["get", "orders"]):
                 shown = cetcd(follower, *command)
                 assert "no control plane has been the leader" in shown and "No problems found" not in shown and "Running" not in shown
-            assert "0/1" in cetcd(follower, "list") and "cannot be observed" in cetcd(follower, "list")
+            assert "0/1" in cetcd(follower, "list") and "the state of the members is unknown" in cetcd(follower, "list")
             assert "no control plane" in cetcd(follower, "wait", "orders", "--for", "healthy", "--timeout", "1", code=1)
             check = service_check(follower)
             assert check["State"] == "failed" and "no control plane" in check["Finding"]

@@ -194,9 +194,15 @@ fn joining_member_does_not_count_for_the_quorum() {
         seen.2.membership = Some([peer(1, &urls[0], false)].into_iter().chain(joining).collect());
         condition(ConditionKind::Quorum, &seen)
     };
-    assert_eq!(quorum_with(None), (true, "1 of 1 voters serve".to_owned()));
-    assert_eq!(quorum_with(Some(peer(2, &urls[1], true))), (true, "1 of 1 voters serve".to_owned()));
-    assert_eq!(quorum_with(Some(peer(2, &urls[1], false))), (false, "1 of 2 voters serve".to_owned()));
+    assert_eq!(quorum_with(None), (true, "the cluster has 1 of 1 voting members up".to_owned()));
+    assert_eq!(
+        quorum_with(Some(peer(2, &urls[1], true))),
+        (true, "the cluster has 1 of 1 voting members up".to_owned())
+    );
+    assert_eq!(
+        quorum_with(Some(peer(2, &urls[1], false))),
+        (false, "the cluster has 1 of 2 voting members up".to_owned())
+    );
 }
 
 #[test]
