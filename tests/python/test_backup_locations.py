@@ -398,4 +398,4 @@ def test_self_signed_certificate_works_as_ca_file(service, tmp_path, names):
 
         assert doctor("127.0.0.1", own[0])["State"] == "ok"
         for refused_check in (doctor("127.0.0.1", other[0]), doctor("localhost", own[0])):
-            assert refused_check["State"] == "failed" and "`ca_file` must hold" in refused_check["Finding"], refused_check
+            assert refused_check["State"] == "failed" and "`ca_file` must contain" in refused_check["Finding"], refused_check

@@ -106,7 +106,8 @@ pub enum Error {
     },
     /// The binaries of that version hold nothing that restores snapshots.
     #[error(
-        "etcd {version} is installed without the tool that restores snapshots; put its etcdutl (before 3.5: etcdctl) beside its etcd"
+        "etcd {version} is installed without the tool that restores snapshots. Put etcdutl (etcdctl before 3.5) in \
+         the same directory as the etcd binary"
     )]
     NoTool {
         /// The version.

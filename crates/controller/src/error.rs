@@ -62,7 +62,7 @@ pub enum Error {
         reason: String,
     },
     /// A member's metrics are not those of etcd.
-    #[error("the metrics of {member} lack {metric}")]
+    #[error("the metrics of {member} do not include {metric}")]
     Metrics {
         /// The member's name.
         member: String,

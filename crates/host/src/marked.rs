@@ -67,7 +67,7 @@ impl Marked {
         let its = Path::new("/proc").join(self.pid.to_string()).join("root");
         let its = folder(&its.join(self.dir.strip_prefix("/").unwrap_or(&self.dir)));
         if its.is_some() && folder(dir).is_some() && its != folder(dir) {
-            return Some(format!("its {} is another folder", self.dir.display()));
+            return Some(format!("it sees a different directory at {}", self.dir.display()));
         }
         None
     }

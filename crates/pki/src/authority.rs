@@ -342,7 +342,7 @@ fn end(now: Timestamp, validity: SignedDuration) -> Result<Timestamp> {
 
 /// The reason why it cannot be read may quote the key: it is not passed on.
 fn read_key(what: &'static str, pem: &str) -> Result<KeyPair> {
-    let reason = "it is no private key in PKCS#8 PEM of a supported kind";
+    let reason = "it is not a PKCS#8 PEM private key of a supported type";
     KeyPair::from_pem(pem).map_err(|_| Error::Parse { what, reason: reason.to_owned() })
 }
 

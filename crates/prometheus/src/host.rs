@@ -175,7 +175,10 @@ impl Watchers for ProcessWatchers {
             }
             (None, Some(external)) => (client_of(external), external.jobs_dir.clone()),
             (None, None) => {
-                return Observation { problem: Some("it is not in the settings".to_owned()), ..Observation::default() };
+                return Observation {
+                    problem: Some("it is not listed in the `prometheus.external` setting".to_owned()),
+                    ..Observation::default()
+                };
             }
         };
         let jobs = blocking(move || Ok(config::jobs_in(&dir))).await.unwrap_or_default();
@@ -234,7 +237,7 @@ fn grafana_of(id: &PrometheusId) -> String {
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     tokio::task::spawn_blocking(work).await.unwrap_or_else(|error| {
-        Err(Error::NoAnswer { url: "a thread of this program".to_owned(), reason: error.to_string() })
+        Err(Error::NoAnswer { url: "a background thread".to_owned(), reason: error.to_string() })
     })
 }
 

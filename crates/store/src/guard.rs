@@ -234,7 +234,7 @@ pub enum Loss {
     #[error("the store has lost the records of this service. {WAY_OUT}")]
     Emptied,
     /// It belongs to another service.
-    #[error("the store holds the records of another service. Check `store.url`. {WAY_OUT}")]
+    #[error("the store contains the records of another service. Check `store.url`. {WAY_OUT}")]
     Foreign,
     /// Its master key was rotated.
     #[error("the store is encrypted with another master key. Restart `cetcd serve` with that key in --master-key")]

@@ -264,7 +264,7 @@ impl Txn {
             Op::Put { key, .. } if self.then.iter().filter(|other| other.touches(key)).count() > 1 => {
                 Err(Error::InvalidKey {
                     key: key.clone(),
-                    reason: "a transaction that puts a key does nothing else to it",
+                    reason: "a transaction that puts a key must not change it again",
                 })
             }
             Op::Put { key, .. } | Op::Delete { key } => check_key(key),
@@ -305,11 +305,11 @@ impl Txn {
 
 fn check_key(key: &str) -> Result<()> {
     let reason = if key.is_empty() {
-        "a key has at least one character"
+        "a key must not be empty"
     } else if key.len() > MAX_KEY_BYTES {
-        "a key has at most 1024 bytes"
+        "a key must not exceed 1024 bytes"
     } else if key.contains('\0') {
-        "a key has no NUL character"
+        "a key must not contain a NUL character"
     } else {
         return Ok(());
     };

@@ -148,7 +148,7 @@ fn compare(what: &str, expected: &RestoreTest, found: SnapshotInfo, buckets: &[&
         let of = |buckets: &BTreeMap<String, (u64, u32)>| buckets.get(*bucket).copied().unwrap_or((0, 0));
         let ((entries, crc), (expected_entries, expected_crc)) = (of(&found.buckets), of(&expected.buckets));
         if entries != expected_entries {
-            return failed(format!("{entries} entries in {bucket}, not {expected_entries}"));
+            return failed(format!("{bucket} has {entries} entries, expected {expected_entries}"));
         }
         if crc != expected_crc {
             return failed(format!("the checksum of {bucket} is {crc:08x}, not {expected_crc:08x}"));

@@ -145,7 +145,8 @@ fn broken(doing: &'static str, error: &dyn std::error::Error) -> opendal::Error 
         source = cause.source();
     }
     if is_untrusted {
-        let message = format!("{reason}; `ca_file` must hold the server's certificate or its CA, valid for this host");
+        let message =
+            format!("{reason}; `ca_file` must contain the server's certificate or its CA, valid for this host");
         return opendal::Error::new(opendal::ErrorKind::ConfigInvalid, message);
     }
     opendal::Error::new(opendal::ErrorKind::Unexpected, format!("cannot {doing}: {reason}")).set_temporary()

@@ -41,7 +41,7 @@ pub async fn probe(store: &dyn ObjectStore, token: &str, now: Timestamp) -> Resu
             read.extend_from_slice(&part);
         }
         if read != CONTENT {
-            let reason = "it returned other bytes than were written".to_owned();
+            let reason = "the data read back differs from the data written".to_owned();
             return Err(Error::Refused { doing: format!("read {name}"), reason });
         }
         Ok(present)

@@ -235,7 +235,7 @@ async fn snapshot_warnings(backups: &StoredBackups, store: &dyn Store) -> Result
     let troubled =
         troubled.first().map(|first| format!("missing or unreadable snapshots: {}, such as {first}", troubled.len()));
     let elsewhere = elsewhere.first().map(|first| {
-        format!("snapshots in earlier locations such as {first}: {}; run `cetcd snapshot move`", elsewhere.len())
+        format!("some snapshots are still in earlier backup locations such as {first} ({} in total); run `cetcd snapshot move`", elsewhere.len())
     });
     Ok(troubled.into_iter().chain(elsewhere).collect())
 }

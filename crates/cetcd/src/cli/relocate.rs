@@ -25,16 +25,16 @@ pub struct Move {
     /// Names or IDs of instances [default: all, including deleted ones]
     #[arg(value_name = "ID")]
     ids: Vec<String>,
-    /// Also look in this location, in the form of backup.url (needed only if the service never used it)
+    /// Additional location to search, in the same format as backup.url. Needed only if the server has never used it
     #[arg(long, value_name = "URL")]
     from: Option<String>,
-    /// Access key ID for --from [default: the credentials that the service has]
+    /// Access key ID for --from [default: the server's own credentials]
     #[arg(long, value_name = "ID", requires_all = ["from", "from_secret_file"])]
     from_access_key_id: Option<String>,
     /// File with the secret access key for --from
     #[arg(long, value_name = "FILE", requires = "from_access_key_id")]
     from_secret_file: Option<PathBuf>,
-    /// Configuration file of the service
+    /// The server's configuration file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

@@ -41,16 +41,16 @@ pub struct Restore {
     /// Region of the new instance
     #[arg(long, requires = "new", conflicts_with = "all", value_name = "REGION")]
     into_region: Option<String>,
-    /// Number of members of the new instance [default: that of the original, or 3]
+    /// Number of members of the new instance [default: the same as the original instance, or 3]
     #[arg(long, requires = "new", conflicts_with = "all")]
     size: Option<u64>,
     /// etcd version of the new instance
     #[arg(long, requires = "new", conflicts_with = "all")]
     version: Option<String>,
-    /// VPC of the new instance [default: that of the original, or the region's first]
+    /// VPC of the new instance [default: the same as the original instance, or the region's first VPC]
     #[arg(long, requires = "new", conflicts_with = "all")]
     vpc: Option<String>,
-    /// Subnet for the members of the new instance (repeatable). The first also gets the endpoint
+    /// Subnet for the members of the new instance (repeatable). The endpoint uses the first subnet
     #[arg(long = "subnet", requires = "new", conflicts_with = "all")]
     subnets: Vec<String>,
     /// Replace the instance's data. Required for an in-place restore of one instance
@@ -67,7 +67,10 @@ pub struct Restore {
 pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     let Some(id) = &wanted.id else { return all::run(global, &wanted.wait) };
     if wanted.new.is_none() && !wanted.replace {
-        bail!("this replaces all data of {id}: add --replace, or restore into a new instance with --new NAME");
+        bail!(
+            "an in-place restore replaces all data of {id}. Add --replace to confirm, or restore into a new instance \
+             with --new NAME"
+        );
     }
     let here = Client::open(global)?;
     names::include_deleted(&here, id)?;

@@ -18,9 +18,9 @@ use super::{
 /// Backups.
 #[derive(Debug, Subcommand)]
 pub enum Snapshots {
-    /// Take a snapshot and wait until it is there
+    /// Take a snapshot and wait until it is stored
     Create(Create),
-    /// List the backups of an instance, the newest first; also of one that was deleted
+    /// List the snapshots of an instance, newest first. Also works for deleted instances
     List {
         /// Name or ID of the instance
         id: String,
@@ -35,33 +35,33 @@ pub enum Snapshots {
         #[arg(long)]
         record_only: bool,
     },
-    /// Let other accounts make new instances of a snapshot; without any, no other account may any more
+    /// Allow other accounts to restore a snapshot into new instances. Without --with, stop sharing it
     Share {
         /// Name or ID of the instance
         id: String,
         /// Name of the snapshot
         name: String,
-        /// ID of an account that may; all of them have to be named
+        /// ID of an account to share with (repeatable). Replaces the current list
         #[arg(long = "with", value_name = "ACCOUNT")]
         accounts: Vec<String>,
     },
-    /// Restore a snapshot, in place or into a new instance, and wait
+    /// Restore a snapshot in place or into a new instance, and wait until it is done
     Restore(restore::Restore),
-    /// Restore a snapshot into a member that is thrown away, compare, and wait for the outcome
+    /// Run a restore test: restore a snapshot into a temporary member and verify its data
     Prove {
         /// Name or ID of the instance
         id: String,
         /// Name of the snapshot
         name: String,
-        /// Stop waiting after so many seconds
+        /// Seconds to wait before timing out
         #[arg(long, default_value_t = 600)]
         timeout: u64,
     },
-    /// Write a snapshot to a file that etcdutl takes; on the host of the service
+    /// Save a snapshot as a decrypted file that etcdutl can restore (run on the server)
     Download(stored::Download),
-    /// Read a snapshot whole and check every bit; on the host of the service
+    /// Read a whole snapshot and verify its integrity (run on the server)
     Verify(stored::Verify),
-    /// Make stored snapshots known of which the service has no record, after its database was lost; on its host
+    /// Re-register snapshots found in backup storage, for example after the store was lost (run on the server)
     Adopt(stored::Adopt),
     /// Move snapshots from earlier locations to backup.url: copy, verify, then switch (run on the server)
     Move(relocate::Move),
@@ -74,13 +74,13 @@ pub struct Create {
     id: String,
     /// Name of the snapshot
     name: String,
-    /// etcd user that takes it where authentication is on; the password comes from CETCD_SNAPSHOT_PASSWORD
+    /// The etcd user that takes the snapshot if authentication is on. The password is read from CETCD_SNAPSHOT_PASSWORD
     #[arg(long)]
     user: Option<String>,
-    /// Answer as soon as the request is accepted
+    /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
-    /// Stop waiting after so many seconds; the snapshot goes on
+    /// Seconds to wait. The snapshot continues after a timeout
     #[arg(long, default_value_t = 600)]
     timeout: u64,
 }

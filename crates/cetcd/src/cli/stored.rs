@@ -28,7 +28,7 @@ pub struct Which {
     id: String,
     /// Name of the snapshot
     name: String,
-    /// File with the settings of the service
+    /// The server's configuration file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }
@@ -38,7 +38,7 @@ pub struct Which {
 pub struct Download {
     #[command(flatten)]
     which: Which,
-    /// File to be written [default: NAME.db]
+    /// File to write [default: NAME.db]
     #[arg(long, value_name = "FILE")]
     to: Option<PathBuf>,
 }
@@ -53,13 +53,13 @@ pub struct Verify {
 /// Makes known what is stored of an instance, and of which the service has no record.
 #[derive(Debug, clap::Args)]
 pub struct Adopt {
-    /// IDs of the instances: the names of the folders in the storage
+    /// IDs of the instances, which are also the names of their folders in backup storage
     #[arg(required = true, value_name = "ID")]
     ids: Vec<String>,
-    /// The bucket that they are in; else the service's own
+    /// Bucket that contains the snapshots [default: the server's backup storage]
     #[arg(long)]
     bucket: Option<String>,
-    /// File with the settings of the service
+    /// The server's configuration file
     #[arg(long, value_name = "FILE")]
     config: Option<PathBuf>,
 }

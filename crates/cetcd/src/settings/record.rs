@@ -127,7 +127,7 @@ fn open(dir: &Path, sealed: &[u8]) -> Result<Source> {
         return Err(error.into());
     }
     let Some(plain) = keys.iter().flatten().find_map(|key| Sealer::new(key).open(FILE, sealed).ok()) else {
-        bail!("it is damaged, or was sealed with another master key");
+        bail!("it is damaged, or was encrypted with another master key");
     };
     // The parser's full message quotes the line, which may contain a secret.
     let unreadable = |error: toml::de::Error| anyhow!("another release of cetcd wrote it: {}", error.message());

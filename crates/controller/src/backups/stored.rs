@@ -335,7 +335,7 @@ impl Backups for StoredBackups {
             opened.iter().map(|place| async move { (place, Self::remove_unused_key(instance, place).await) });
         for (place, removed) in futures::future::join_all(removals).await {
             if let Err(error) = removed {
-                tracing::warn!(%instance, location = place.name, %error, "cannot remove the key of deleted backups");
+                tracing::warn!(%instance, location = place.name, %error, "cannot remove the encryption key of deleted backups");
             }
         }
         Ok(())

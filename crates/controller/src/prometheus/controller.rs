@@ -87,7 +87,7 @@ impl PrometheusController {
                 Some(record) => txn.when(Compare::mod_revision(records::prometheus_key(&self.id), record.revision)),
                 None => txn,
             };
-            settled(store.txn(txn).await?.succeeded, "the status of a Prometheus")?;
+            settled(store.txn(txn).await?.succeeded, "the status of a Prometheus instance")?;
         }
         let jobs = jobs(&self.world, &self.id, record.as_ref().map(|record| &record.value)).await?;
         let named: BTreeSet<_> = jobs.iter().map(|job| job.instance.clone()).collect();
@@ -128,7 +128,7 @@ impl PrometheusController {
         for address in addresses.flatten() {
             txn = txn.delete(records::address_key(&address));
         }
-        settled(self.world.store.txn(txn).await?.succeeded, "a Prometheus")?;
+        settled(self.world.store.txn(txn).await?.succeeded, "a Prometheus instance")?;
         if record.is_some() {
             tracing::info!(prometheus = %self.id, "removed");
         }
@@ -146,7 +146,7 @@ impl PrometheusController {
             .when(Compare::absent(key))
             .when(Compare::mod_revision(records::prometheus_key(&self.id), record.map_or(0, |record| record.revision)))
             .then(records::put_prometheus_secrets(&self.world.sealer, &self.id, &secrets));
-        settled(self.world.store.txn(txn).await?.succeeded, "the secrets of a Prometheus")?;
+        settled(self.world.store.txn(txn).await?.succeeded, "the secrets of a Prometheus instance")?;
         Ok(PrometheusOutcome::Acted)
     }
 
@@ -167,7 +167,7 @@ impl PrometheusController {
             let key = records::address_key(&address);
             txn = txn.when(Compare::absent(key.clone())).put(key, self.id.as_str().as_bytes().to_vec());
         }
-        settled(store.txn(txn).await?.succeeded, "an address of a Prometheus")?;
+        settled(store.txn(txn).await?.succeeded, "an address of a Prometheus instance")?;
         Ok(PrometheusOutcome::Acted)
     }
 }

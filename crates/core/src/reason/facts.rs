@@ -385,8 +385,9 @@ facts! {
         "interrupted by a forced recovery after quorum was lost. The change will be applied after the recovery"
         / "法定人数丢失并已请求恢复，此变更将在恢复后完成",
     OvertakenByRestore
-        "the quorum was lost and a restore was requested; the change continues after the restore" / "法定人数丢失并已请求从快照恢复，此变更将在恢复后继续",
-    OvertakenByAnotherRestore "replaced by another restore" / "已被另一次恢复取代",
+        "interrupted by a restore after quorum was lost. The change will continue after the restore"
+        / "法定人数丢失并已请求从快照恢复，此变更将在恢复后继续",
+    OvertakenByAnotherRestore "superseded by a newer restore" / "已被另一次恢复取代",
     OvertakenByConfiguration "superseded by a newer configuration change" / "已被另一次配置变更取代",
     OvertakenByPassword "superseded by a newer password change" / "已被另一次密码修改取代",
     PublicAddressAbandoned

@@ -60,7 +60,7 @@ async fn take_hold(child: &mut Child, owner_of: impl Fn(i32) -> Option<Identity>
         if begun.elapsed() > KNOWN_WITHIN {
             // Unknown to us it could neither be stopped nor found again.
             child.kill().await?;
-            let reason = "the system does not say who the process is; it was ended again";
+            let reason = "cannot identify the new process, so it was killed";
             return Err(std::io::Error::new(std::io::ErrorKind::TimedOut, reason));
         }
     }
@@ -126,7 +126,11 @@ impl Supervised {
         marked.iter().filter(|marked| marked.dir == self.dir && !self.passes_over(marked)).any(|marked| {
             let Some(identity) = Identity::of(marked.pid) else { return false };
             let Some((handle, ended)) = Handle::take(&identity) else { return false };
-            info!(process = self.name, pid = marked.pid, "adopted, found by its marker");
+            info!(
+                process = self.name,
+                pid = marked.pid,
+                "adopted a running process that was found by its environment marker"
+            );
             let quick_exits = self.lock().record.as_ref().map_or(0, Record::quick_exits);
             self.remember(Record::Running { identity, started_at: self.clock.now(), quick_exits });
             self.watch(handle.clone(), Waiting::Adopted(handle), ended);

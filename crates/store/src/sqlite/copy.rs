@@ -32,7 +32,7 @@ pub(crate) fn copy(from: &Connection, to: &Path) -> Result<Reached> {
     peek.check(to)?;
     let found = peek.now()?;
     if found != copied {
-        let reason = format!("it is at revision {} and not {}", found.revision, copied.revision);
+        let reason = format!("it is at revision {}, expected {}", found.revision, copied.revision);
         return Err(Error::Damaged { path: to.to_owned(), reason });
     }
     Ok(copied)

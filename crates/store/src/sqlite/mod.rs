@@ -187,7 +187,7 @@ impl SqliteStore {
         tokio::task::spawn_blocking(move || {
             for handle in handles {
                 if handle.join().is_err() {
-                    tracing::error!("a thread of the store had panicked");
+                    tracing::error!("a store thread panicked");
                 }
             }
         })

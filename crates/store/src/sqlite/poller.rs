@@ -39,7 +39,7 @@ impl Poller {
             self.request_upkeep();
             if let Err(error) = self.check() {
                 // It is checked at again; a lasting failure shows in every write as well.
-                tracing::warn!(%error, "cannot look for changes of the store");
+                tracing::warn!(%error, "cannot poll the store for changes");
             }
         }
     }

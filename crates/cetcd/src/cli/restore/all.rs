@@ -117,7 +117,7 @@ fn other_accounts(global: &Global, client: &Client, unlisted: &mut Vec<String>) 
             match own.iter().filter(|key| key.enabled).find_map(|key| pairs.find(&key.secret_id)) {
                 Some(pair) => clients.push((label, client.with_key(&pair.secret_id, pair.secret_key.clone()))),
                 None => unlisted.push(format!(
-                    "the instances of {label} were not checked: it is disabled, or its root user has no enabled key pair"
+                    "the instances of {label} were not checked: the account is disabled, or its root user has no enabled key pair"
                 )),
             }
         }

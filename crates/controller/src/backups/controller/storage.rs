@@ -103,7 +103,7 @@ impl BackupController {
             .then(records::put_snapshot(&snapshot));
         let recorded = self.world.store.txn(txn).await?.succeeded;
         if recorded {
-            tracing::info!(instance = %self.id, snapshot = snapshot.name, "found a stored snapshot without a record");
+            tracing::info!(instance = %self.id, snapshot = snapshot.name, "found a snapshot in backup storage that the service has no record of");
         }
         Ok(recorded)
     }

@@ -125,7 +125,8 @@ impl StoredBackups {
             }
         }
         if tried.is_empty() {
-            let reason = "no credentials are known for it; pass them to `cetcd snapshot move --from`".to_owned();
+            let reason = "the service has no credentials for this location; pass them to `cetcd snapshot move --from`"
+                .to_owned();
             return Err(BackupError { reason, cause: Cause::Denied });
         }
         tried.into_iter().map(|credentials| self.open(&location, credentials.as_ref())).collect()
