@@ -77,15 +77,6 @@ impl Condition {
         }
     }
 
-    /// Returns the command to run first for a failing condition. It never discards data that a member still has.
-    pub fn next_command(&self, id: &InstanceId) -> String {
-        if self.reason.facts().contains(&Fact::AllDataMissing) {
-            format!("cetcd snapshot restore {id} --latest --replace")
-        } else {
-            self.kind.next_command(id)
-        }
-    }
-
     /// Whether it is why members or the endpoint do not serve, where they do not.
     fn stops_serving(&self) -> bool {
         match self.kind {
@@ -200,15 +191,6 @@ mod tests {
         assert_eq!(title, ["2 of 3 members are down", "3 个成员中有 2 个不可用"]);
         assert_eq!(shown, cause);
         assert_eq!(failing(cause).title_and_cause().0, ["a member is down", "有成员不可用"]);
-    }
-
-    #[test]
-    fn the_next_command_is_a_restore_only_if_all_data_is_gone() {
-        let id = InstanceId::parse("etcd-abcd1234").expect("a valid ID");
-        let next =
-            |fact: Fact| Condition::new(ConditionKind::Quorum, false, fact, Timestamp::UNIX_EPOCH).next_command(&id);
-        assert_eq!(next(Fact::NoSurvivor), "cetcd recover etcd-abcd1234");
-        assert_eq!(next(Fact::AllDataMissing), "cetcd snapshot restore etcd-abcd1234 --latest --replace");
     }
 
     #[test]
