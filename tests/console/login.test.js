@@ -29,7 +29,7 @@ test('someone whom the role does not trust is told so, and may try again', async
   await isSound(page, 'the sign-in page');
   await picture(page, 'sign-in-company');
   await logIn('bob');
-  await page.getByRole('alert').getByText('There is no role').waitFor();
+  await page.getByRole('alert').getByText('trust policy does not allow the caller').waitFor();
   await page.getByRole('button', { name: 'Sign in with Company' }).waitFor();
   await page.context().clearCookies();
 });

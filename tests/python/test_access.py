@@ -267,7 +267,7 @@ def test_the_audit_log_says_who_did_what_by_which_statement_and_is_whole(server,
     def of_user():
         return [(record["Action"], record["Outcome"], record["Decided"]) for record in cetcd(server, "audit", "list", "--user", number, "--output", "json")]
     until("it is written", of_user, 10, 0.1)
-    assert of_user() == [("ModifyEtcdAttribute", "ResourceNotFound", "statement 1 of the policy `QcloudCetcdFullAccess` decides")]
+    assert of_user() == [("ModifyEtcdAttribute", "ResourceNotFound", "the request matches statement 1 of the policy `QcloudCetcdFullAccess`")]
     assert "auditor" not in cetcd(server, "audit", "list", "--instance", "etcd-zzzz9999") and "last link: " in cetcd(server, "audit", "verify")
     log = server.data_dir / "audit.log"
     whole = log.read_text()
@@ -289,7 +289,7 @@ def test_a_prepaid_instance_is_renewed_by_the_month(server, root, version):
 def test_a_policy_that_says_anything_unknown_is_refused_with_what_to_do(root):
     bad = {"version": "2.0", "statement": [{"effect": "allow", "action": "*", "resource": "*", "condition": {"ip_equals": {"qcs:ip": "10.0.0.1"}}}]}
     assert "ip_equal, ip_not_equal" in refused("InvalidParameterValue", root.cam, "CreatePolicy", PolicyName="bad", PolicyDocument=json.dumps(bad))
-    assert "fits no action" in refused("InvalidParameterValue", root.cam, "CreatePolicy", PolicyName="bad", PolicyDocument=document("cetcd:Destroy", "*"))
+    assert "matches no action" in refused("InvalidParameterValue", root.cam, "CreatePolicy", PolicyName="bad", PolicyDocument=document("cetcd:Destroy", "*"))
 
 
 def test_a_life_of_users_policies_and_roles_by_tccli(server):
@@ -346,7 +346,7 @@ def test_the_command_line_makes_users_tests_what_they_may_and_makes_accounts(ser
     key = cetcd(server, "access", "user", "create", "ops", "--policy", "QcloudCetcdFullAccess", "--policy", "keep", "--output", "json")
     assert cetcd(server, "access", "test", "ops", "ResizeEtcdInstance", "etcd-abcd1234").startswith("allowed: ")
     told = cetcd(server, "access", "test", "ops", "DeleteEtcdInstance", "etcd-abcd1234")
-    assert told.startswith("denied: statement 1 of the policy `keep`"), told
+    assert told.startswith("denied: the request matches statement 1 of the policy `keep`"), told
     environment = {"TENCENTCLOUD_SECRET_ID": key["SecretId"], "TENCENTCLOUD_SECRET_KEY": key["SecretKey"], "TENCENTCLOUD_REGION": REGION}
     cetcd(server, "list", **environment)
     assert DENIED in cetcd(server, "delete", "etcd-abcd1234", code=3, **environment)

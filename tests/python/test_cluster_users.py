@@ -51,4 +51,4 @@ def test_a_user_may_do_what_its_role_allows_by_password_and_by_certificate(serve
 def test_what_the_service_needs_itself_stays(server, cluster):
     instance = cluster[0]
     assert "root" in cetcd(server, "auth", "user", "delete", instance, "root", code=3)
-    assert "no role `none`" in cetcd(server, "auth", "user", "set", instance, "bob", "--role", "none", code=4)
+    assert "role `none` does not exist" in cetcd(server, "auth", "user", "set", instance, "bob", "--role", "none", code=4)

@@ -198,7 +198,7 @@ def test_who_watches_is_chosen_by_the_command_line(watching_server, version, tmp
     found = cetcd(server, "prometheus", "get", prometheus, "--output", "json")
     assert fetch(f"{found['Url']}/-/ready", (found["User"], found["Password"]))[0] == 200
     assert instance in cetcd(server, "prometheus", "get", prometheus)
-    assert "watches" in cetcd(server, "prometheus", "delete", prometheus, code=3)
+    assert "still monitors" in cetcd(server, "prometheus", "delete", prometheus, code=3)
     cetcd(server, "prometheus", "detach", instance)
     cetcd(server, "prometheus", "delete", prometheus)
     cetcd(server, "prometheus", "get", prometheus, code=4)

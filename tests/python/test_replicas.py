@@ -49,7 +49,7 @@ def test_a_request_of_signature_v1_cannot_be_repeated_at_another_replica(three):
     form = first.form("ModifyEtcdAttribute", {"InstanceId": three.instance, "Description": "once"})
     assert not first.post_form(form).code
     again = second.send("POST", "/", form, {"Host": first.host, "Content-Type": "application/x-www-form-urlencoded"})
-    assert "repeats an earlier one" in again.message
+    assert "rejected as a replay" in again.message
 
 
 def test_a_field_of_a_newer_release_survives(three):

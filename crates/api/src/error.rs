@@ -131,6 +131,19 @@ impl Error {
         )
     }
 
+    /// Appends the accepted form or limit. The published text stays first, because clients may match on it.
+    #[must_use]
+    pub fn expected(self, en: impl Display, zh: impl Display) -> Self {
+        Self::new(self.code, format!("{} Expected {en}.", self.en), format!("{}应为：{zh}。", self.zh))
+    }
+
+    /// Appends the list of accepted values.
+    #[must_use]
+    pub fn expected_one_of(self, values: &[impl Display]) -> Self {
+        let values = values.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+        self.expected(format!("one of: {values}"), format!("{values} 之一"))
+    }
+
     /// A parameter that the action does not have.
     pub fn unknown_parameter(path: impl Display) -> Self {
         let path = echo_path(path);
@@ -202,7 +215,7 @@ impl Error {
         Self::new(
             known.code,
             format!(
-                "{} The request arrived for the host `{host}`: where a proxy has changed that, name the host that clients use in the service's setting `service_domains`.",
+                "{} The request arrived with the Host header `{host}`. If a proxy rewrote that header, add the host name that clients use to the server setting `service_domains`.",
                 known.en
             ),
             format!(

@@ -26,6 +26,24 @@ impl Format {
         }
     }
 
+    /// Describes the format for an error message, in English and in Chinese.
+    pub(crate) fn expected(self) -> (String, String) {
+        match self {
+            Self::Domains => (
+                format!("at most {MOST_NAMES} comma-separated domain names, such as etcd.example.com or *.example.com"),
+                format!("最多 {MOST_NAMES} 个以逗号分隔的域名，如 etcd.example.com 或 *.example.com"),
+            ),
+            Self::IpAddresses => (
+                format!("at most {MOST_NAMES} comma-separated IP addresses, such as 10.0.0.5"),
+                format!("最多 {MOST_NAMES} 个以逗号分隔的 IP 地址，如 10.0.0.5"),
+            ),
+            Self::Retention => (
+                "a positive whole number, or a duration in h, m and s, such as 30m or 168h (7 days)".to_owned(),
+                "正整数，或以 h、m、s 为单位的时长，如 30m 或 168h（7 天）".to_owned(),
+            ),
+        }
+    }
+
     /// Whether the text has the format.
     pub fn accepts(self, text: &str) -> bool {
         text.is_empty()

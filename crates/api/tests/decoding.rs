@@ -32,6 +32,10 @@ fn wrong_value(value: &str, path: &str) -> String {
     format!("InvalidParameterValue: The value `{value}` specified in the parameter `{path}` is not valid.")
 }
 
+fn expected(value: &str, path: &str, accepted: &str) -> String {
+    format!("{} Expected {accepted}.", wrong_value(value, path))
+}
+
 fn unknown(path: &str) -> String {
     format!("UnknownParameter: The parameter `{path}` is not recognized.")
 }
@@ -212,17 +216,18 @@ fn values_outside_of_what_is_declared_are_refused() {
         assert!(refused.starts_with("InvalidParameterValue: The value `"), "{path} {value}: {refused}");
         assert!(refused.contains(path), "{path} {value}: {refused}");
     }
-    assert_eq!(refusal(create("Size", json!(4))), wrong_value("4", "Size"));
-    assert_eq!(refusal(create("Name", json!(long))), wrong_value(&long, "Name"));
+    assert_eq!(refusal(create("Size", json!(4))), expected("4", "Size", "one of: 1, 3, 5, 7, 9"));
+    assert_eq!(refusal(create("Name", json!(long))), expected(&long, "Name", "1 to 60 characters"));
     assert!(create("Name", json!("名".repeat(60))).is_ok());
     assert!(create("AdvancedSettings.BackupSettings", json!({"BackupInterval": 300, "MaxBackupCount": 5})).is_ok());
 }
 
 #[test]
 fn control_characters_are_refused_except_line_breaks_and_tabs_in_descriptions() {
-    assert_eq!(refusal(create("Name", json!("a\u{0}b"))), wrong_value("ab", "Name"));
-    assert_eq!(refusal(create("Name", json!("a\nb"))), wrong_value("ab", "Name"));
-    assert_eq!(refusal(create("Description", json!("a\u{1b}b"))), wrong_value("ab", "Description"));
+    let plain = "text without control characters";
+    assert_eq!(refusal(create("Name", json!("a\u{0}b"))), expected("ab", "Name", plain));
+    assert_eq!(refusal(create("Name", json!("a\nb"))), expected("ab", "Name", plain));
+    assert_eq!(refusal(create("Description", json!("a\u{1b}b"))), expected("ab", "Description", plain));
     assert!(create("Description", json!("a\n\tb")).is_ok());
 }
 
@@ -230,13 +235,13 @@ fn control_characters_are_refused_except_line_breaks_and_tabs_in_descriptions() 
 fn a_page_is_at_most_fifty_instances_or_a_hundred_methods() {
     assert!(from_json::<DescribeEtcdInstances>("{\"Limit\":0}").is_ok());
     assert!(from_json::<DescribeEtcdInstances>("{\"Limit\":50}").is_ok());
-    assert_eq!(refusal(from_json::<DescribeEtcdInstances>("{\"Limit\":51}")), wrong_value("51", "Limit"));
-    assert_eq!(refusal(from_pairs::<DescribeEtcdInstances>(&[("Limit", "51")])), wrong_value("51", "Limit"));
+    assert_eq!(refusal(from_json::<DescribeEtcdInstances>("{\"Limit\":51}")), expected("51", "Limit", "0 to 50"));
+    assert_eq!(refusal(from_pairs::<DescribeEtcdInstances>(&[("Limit", "51")])), expected("51", "Limit", "0 to 50"));
     let methods = |limit: u8| {
         from_json::<DescribeRPCMethodList>(&json!({"InstanceId": "a", "PodName": "b", "Limit": limit}).to_string())
     };
     assert!(methods(100).is_ok());
-    assert_eq!(refusal(methods(101)), wrong_value("101", "Limit"));
+    assert_eq!(refusal(methods(101)), expected("101", "Limit", "0 to 100"));
 }
 
 #[test]
@@ -254,7 +259,10 @@ fn a_list_has_at_most_a_hundred_elements() {
 #[test]
 fn filters_are_only_those_of_the_action() {
     let body = r#"{"Filters":[{"Name":"vpc-id","Values":["a"]},{"Name":"taskType","Values":["a"]}]}"#;
-    assert_eq!(refusal(from_json::<DescribeEtcdInstances>(body)), wrong_value("taskType", "Filters.1.Name"));
+    assert_eq!(
+        refusal(from_json::<DescribeEtcdInstances>(body)),
+        expected("taskType", "Filters.1.Name", "one of: vpc-id, instance-id")
+    );
     assert!(from_json::<DescribeEtcdTasks>(&body.replace("vpc-id", "lifeState")).is_ok());
 }
 
@@ -262,7 +270,10 @@ fn filters_are_only_those_of_the_action() {
 fn a_secret_is_never_repeated() {
     let secret = "s".repeat(200);
     let body = json!({"InstanceId": "a", "Password": secret}).to_string();
-    assert_eq!(refusal(from_json::<ModifyEtcdAttribute>(&body)), wrong_value("[redacted]", "Password"));
+    assert_eq!(
+        refusal(from_json::<ModifyEtcdAttribute>(&body)),
+        expected("[redacted]", "Password", "1 to 72 characters")
+    );
 }
 
 #[test]
@@ -339,6 +350,17 @@ fn keys_that_make_no_sense_are_refused() {
     assert_eq!(pairs(&[("Filters.10.Name", "vpc-id")]), wrong_value("more than 10 items", "Filters"));
     let path = "Filters.0.Values";
     assert_eq!(pairs(&[("Filters.0.Values.100", "a")]), wrong_value("more than 100 items", path));
+}
+
+#[test]
+fn a_retention_in_days_is_refused_with_the_accepted_units() {
+    let settings = json!({"AutoCompactionMode": "periodic", "AutoCompactionRetention": "7d"});
+    let body = json!({"InstanceId": "a", "AutoCompactionSettings": settings}).to_string();
+    let accepted = "a positive whole number, or a duration in h, m and s, such as 30m or 168h (7 days)";
+    assert_eq!(
+        refusal(from_json::<ModifyEtcdConfiguration>(&body)),
+        expected("7d", "AutoCompactionSettings.AutoCompactionRetention", accepted)
+    );
 }
 
 #[test]

@@ -193,7 +193,7 @@ impl Accounts {
     pub async fn open(store: Arc<dyn Store>, sealer: Sealer, stop: CancellationToken) -> Result<Arc<Self>, Error> {
         // A store that takes no changes is no reason not to serve everyone else.
         if let Err(error) = users::adopt_all(store.as_ref()).await {
-            tracing::warn!(%error, "users of an earlier release may do nothing until the next start");
+            tracing::warn!(%error, "cannot migrate the users of an earlier release; their requests are denied until the next start");
         }
         let accounts = Arc::new(Self { store, sealer, known: RwLock::default(), last_used: LastUsed::default() });
         accounts.refresh().await?;
@@ -229,12 +229,12 @@ impl Accounts {
                 // Falling behind the store's history needs no pause: reading everything again catches up.
                 Err(cetcd_store::Error::Compacted { .. }) => {}
                 Err(error) => {
-                    tracing::warn!(%error, "following the accounts failed; reading them again");
+                    tracing::warn!(%error, "the watch on the accounts failed; reloading all accounts");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
             while let Err(error) = self.refresh().await {
-                tracing::warn!(%error, "reading the accounts failed; trying again");
+                tracing::warn!(%error, "cannot read the accounts; retrying");
                 tokio::time::sleep(PAUSE).await;
             }
         }
@@ -286,7 +286,7 @@ impl Accounts {
             Ok(())
         };
         if let Err(error) = taken {
-            tracing::error!(%error, key = entry.key, "a record of the accounts cannot be used");
+            tracing::error!(%error, key = entry.key, "cannot load an account record");
         }
     }
 }

@@ -133,7 +133,7 @@ impl AuditLog {
 fn write(mut file: RotatedFile, mut chain: Chain, mut messages: mpsc::Receiver<Message>, path: &Path) {
     let report = |result: std::io::Result<()>, line: &str| {
         if let Err(error) = result {
-            tracing::error!(%error, path = %path.display(), line, "the audit log cannot be written");
+            tracing::error!(%error, path = %path.display(), line, "cannot write the audit log");
         }
     };
     while let Some(message) = messages.blocking_recv() {

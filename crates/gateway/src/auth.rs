@@ -79,15 +79,15 @@ pub(crate) fn authenticate(
     if pair.session.as_ref().is_some_and(|session| session.expires.as_second() <= now) {
         return Err(Error::new(
             Code::AuthFailureTokenFailure,
-            "This temporary key pair has expired. Ask for another with GetFederationToken.",
-            "该临时密钥已过期，请通过 GetFederationToken 重新获取。",
+            "The temporary credentials have expired. Sign in again, or request new ones with GetFederationToken or AssumeRole.",
+            "临时密钥已过期。请重新登录，或通过 GetFederationToken 或 AssumeRole 重新获取。",
         ));
     }
     if pair.session.is_none() && !common.token.is_empty() {
         return Err(Error::new(
             Code::AuthFailureTokenFailure,
-            "This SecretId is a long-term key: it is used without a `Token`.",
-            "该 SecretId 是长期密钥，不能设置 `Token`。",
+            "This SecretId belongs to a long-term key pair. Send the request without a `Token`.",
+            "该 SecretId 是长期密钥，请求中请勿携带 `Token`。",
         ));
     }
     // Said only to who can sign with it: to others a disabled key is like any wrong signature.
@@ -107,8 +107,8 @@ fn usable(credentials: &dyn Credentials, secret_id: &str, token: &str) -> Result
         Some(pair) => Ok(pair),
         None if !secret_id.is_empty() && secret_id.bytes().all(|byte| byte.is_ascii_digit()) => Err(Error::new(
             Code::AuthFailureInvalidSecretId,
-            "This is the number of a user or an account, and no SecretId: those begin with `AKID`.",
-            "这是用户或账号的编号，不是 SecretId；SecretId 以 `AKID` 开头。",
+            "The SecretId is a number, like a user or account ID. Use the SecretId of a key pair, which starts with `AKID`.",
+            "该 SecretId 是纯数字，可能是用户或账号 ID。请使用密钥的 SecretId，它以 `AKID` 开头。",
         )),
         None if token.is_empty() => Err(Error::secret_id_not_found()),
         None => credentials.temporary(secret_id, token).ok_or_else(|| Error::of(Code::AuthFailureTokenFailure)),

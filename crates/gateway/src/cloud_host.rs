@@ -34,8 +34,8 @@ impl<'a> CloudHost<'a> {
         let named: String = self.service.chars().take(64).collect();
         Err(Error::new(
             Code::NoSuchProduct,
-            format!("There is no product `{named}` here. This service has {known}."),
-            format!("此处没有产品 `{named}`，本服务提供 {known}。"),
+            format!("The product `{named}` does not exist. Available products: {known}."),
+            format!("产品 `{named}` 不存在。可用产品：{known}。"),
         ))
     }
 

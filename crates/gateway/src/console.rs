@@ -136,7 +136,7 @@ fn schema(asked: &HeaderMap) -> Response<Full<Bytes>> {
 }
 
 fn not_found() -> Response<Full<Bytes>> {
-    let text = Bytes::from_static(b"This file is not part of the console any more: reload the page.\n");
+    let text = Bytes::from_static(b"This file is not part of the current console version. Reload the page.\n");
     let mut response = respond(text, "text/plain; charset=utf-8", None, "no-store");
     *response.status_mut() = StatusCode::NOT_FOUND;
     response

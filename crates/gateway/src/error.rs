@@ -10,7 +10,7 @@ pub enum Error {
     #[error(transparent)]
     Store(#[from] cetcd_store::Error),
     /// A record of the store cannot be read.
-    #[error("the record `{key}` cannot be read: {reason}; restore the metadata store from a backup")]
+    #[error("cannot read the record `{key}`: {reason}; restore the metadata store from a backup")]
     Record {
         /// The record's key.
         key: String,
@@ -18,13 +18,13 @@ pub enum Error {
         reason: String,
     },
     /// There is no such account.
-    #[error("there is no account `{account}`")]
+    #[error("the account `{account}` does not exist")]
     NoSuchAccount {
         /// The account.
         account: String,
     },
     /// There is no such user.
-    #[error("there is no user `{user}` in the account `{account}`")]
+    #[error("the user `{user}` does not exist in the account `{account}`")]
     NoSuchUser {
         /// The account.
         account: String,
@@ -32,19 +32,19 @@ pub enum Error {
         user: String,
     },
     /// There is no such role.
-    #[error("there is no role `{role}` in the account")]
+    #[error("the role `{role}` does not exist in this account")]
     NoSuchRole {
         /// Its ID or name, as it was asked for.
         role: String,
     },
     /// There is no such group.
-    #[error("there is no group `{id}` in the account")]
+    #[error("the group `{id}` does not exist in this account")]
     NoSuchGroup {
         /// Its ID.
         id: u64,
     },
     /// There is no such policy.
-    #[error("there is no policy `{id}` in the account `{account}`")]
+    #[error("the policy `{id}` does not exist in the account `{account}`")]
     NoSuchPolicy {
         /// The account.
         account: String,
@@ -52,7 +52,7 @@ pub enum Error {
         id: u64,
     },
     /// A preset policy cannot be changed.
-    #[error("`{name}` is a preset policy, which cannot be changed; make a policy of your own")]
+    #[error("`{name}` is a preset policy and cannot be changed; create a custom policy instead")]
     PresetPolicy {
         /// Its name.
         name: String,
@@ -61,7 +61,7 @@ pub enum Error {
     #[error(transparent)]
     Policy(#[from] cetcd_identity::Error),
     /// Another one of the account has the name.
-    #[error("there is a {what} `{name}` already; choose another name")]
+    #[error("a {what} named `{name}` already exists; choose another name")]
     NameTaken {
         /// What has it.
         what: &'static str,
@@ -69,7 +69,7 @@ pub enum Error {
         name: String,
     },
     /// There are as many as there may be.
-    #[error("there are {most} {what} already, and no more can be had; delete one first")]
+    #[error("the limit of {most} {what} has been reached; remove one first")]
     TooMany {
         /// Of what.
         what: &'static str,
@@ -77,16 +77,16 @@ pub enum Error {
         most: usize,
     },
     /// The account that the first start made cannot be disabled.
-    #[error("the first account belongs to the service's own host and cannot be disabled; disable its keys instead")]
+    #[error("the first account is used by the server itself and cannot be disabled; disable its key pairs instead")]
     FirstAccount,
     /// There is no such key pair.
-    #[error("there is no key pair with the SecretId `{secret_id}`; `cetcd key list` shows all")]
+    #[error("the key pair `{secret_id}` does not exist; list the key pairs with `cetcd key list`")]
     NoSuchKey {
         /// The SecretId.
         secret_id: String,
     },
     /// The user has as many key pairs as a user may have.
-    #[error("the user `{user}` has two key pairs already ({secret_ids}); delete one first")]
+    #[error("the user `{user}` has reached the limit of two key pairs ({secret_ids}); delete one first")]
     TooManyKeys {
         /// The user.
         user: String,
@@ -94,10 +94,12 @@ pub enum Error {
         secret_ids: String,
     },
     /// Other changes came in between, again and again.
-    #[error("other changes came in between every time; try again")]
+    #[error("the change conflicted with other concurrent changes; try again")]
     Conflict,
     /// The audit log cannot be opened or written.
-    #[error("the audit log {path} failed: {source}; check its folder's permissions and free space")]
+    #[error(
+        "cannot open or write the audit log {path}: {source}; check the permissions and free space of its directory"
+    )]
     Audit {
         /// The file.
         path: PathBuf,

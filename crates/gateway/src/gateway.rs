@@ -145,7 +145,7 @@ impl<S: Dispatch> Gateway<S> {
     /// Serves these streams of changes beside the API, from now on. Once.
     pub fn serve_streams(&self, streams: Arc<EventStreams>) {
         let mut registry = self.inner.registry.lock().unwrap_or_else(PoisonError::into_inner);
-        registry.register("cetcd_api_event_streams", "Streams of changes open", streams.gauge.clone());
+        registry.register("cetcd_api_event_streams", "Number of open event streams", streams.gauge.clone());
         let _ = self.inner.streams.set(streams);
     }
 
@@ -405,7 +405,7 @@ impl<S: Dispatch> Gateway<S> {
         let Some(audit) = &self.inner.audit else { return };
         if let Err(line) = audit.record(record.line()) {
             self.inner.metrics.audit_lost.inc();
-            tracing::error!(line, "the audit log does not keep up; this record is only here");
+            tracing::error!(line, "the audit log queue is full; this record appears only in the server log");
         }
     }
 
@@ -420,8 +420,10 @@ fn offline(action: &ActionInfo) -> ApiError {
     let name = action.name;
     ApiError::new(
         Code::ActionOffline,
-        format!("`{name}` is offline: the service's operator has named it in the setting `offline_actions`."),
-        format!("接口 `{name}` 已下线：运维人员在服务配置 `offline_actions` 中停用了该接口。"),
+        format!(
+            "The action `{name}` is disabled on this server. To enable it, remove it from the server setting `offline_actions`."
+        ),
+        format!("接口 `{name}` 已在此服务器上停用。如需启用，请将其从服务配置 `offline_actions` 中移除。"),
     )
 }
 
@@ -454,8 +456,8 @@ fn whole(parts: &Parts, received: Received, close: &mut bool) -> Result<Bytes, A
             *close = true;
             Err(ApiError::new(
                 Code::InvalidRequest,
-                "The request's body did not arrive in time.",
-                "未在规定时间内收到完整的请求 body。",
+                "Timed out waiting for the request body. Check the connection and try again.",
+                "等待请求 body 超时。请检查网络连接后重试。",
             ))
         }
         Received::Crowded => {
@@ -468,7 +470,11 @@ fn whole(parts: &Parts, received: Received, close: &mut bool) -> Result<Bytes, A
         }
         Received::Broken => {
             *close = true;
-            Err(ApiError::new(Code::InvalidRequest, "The request's body could not be read.", "无法读取请求 body。"))
+            Err(ApiError::new(
+                Code::InvalidRequest,
+                "The request body could not be read. Check the connection and try again.",
+                "无法读取请求 body。请检查网络连接后重试。",
+            ))
         }
     }
 }

@@ -51,19 +51,23 @@ impl Metrics {
             audit_lost: Counter::default(),
         };
         let registry = registry.sub_registry_with_prefix("cetcd_api");
-        registry.register("requests", "Requests answered, by action and code", metrics.requests.clone());
+        registry.register(
+            "requests",
+            "Number of completed API requests, by action and result code",
+            metrics.requests.clone(),
+        );
         registry.register_with_unit(
             "request_duration",
-            "Time from a request's headers to its answer, by action",
+            "Time from receiving the request headers until the response is ready, by action",
             Unit::Seconds,
             metrics.durations.clone(),
         );
-        registry.register("requests_in_flight", "Requests being answered", metrics.in_flight.clone());
-        registry.register("connections", "Client connections open", metrics.connections.clone());
-        registry.register("handler_panics", "Requests whose handler panicked", metrics.panics.clone());
+        registry.register("requests_in_flight", "Number of API requests in progress", metrics.in_flight.clone());
+        registry.register("connections", "Number of open client connections", metrics.connections.clone());
+        registry.register("handler_panics", "Number of API requests whose handler panicked", metrics.panics.clone());
         registry.register(
             "audit_records_lost",
-            "Audit records that could not be written to the audit log",
+            "Number of audit records that could not be written to the audit log",
             metrics.audit_lost.clone(),
         );
         metrics

@@ -78,7 +78,7 @@ async fn metrics(State(registry): State<Arc<Mutex<Registry>>>, headers: HeaderMa
         Err(_) => (
             StatusCode::INTERNAL_SERVER_ERROR,
             [(header::CONTENT_TYPE, "text/plain; charset=utf-8")],
-            "the metrics could not be written\n".to_owned(),
+            "cannot encode the metrics\n".to_owned(),
         ),
     }
 }

@@ -108,7 +108,7 @@ impl Once {
             Err(Refusal::Repeated) => Err(repeated()),
             Err(Refusal::Full) => Err(ApiError::new(
                 Code::RequestLimitExceeded,
-                "Too many changing requests with signature v1 in the last minutes. Use `TC3-HMAC-SHA256`, or try again later.",
+                "Too many write requests were signed with signature v1 in the last few minutes. Sign with `TC3-HMAC-SHA256`, or try again later.",
                 "近几分钟内使用签名方法 v1 的变更请求过多，请使用 `TC3-HMAC-SHA256` 或稍后重试。",
             )),
         }
@@ -118,8 +118,8 @@ impl Once {
 fn repeated() -> ApiError {
     ApiError::new(
         Code::AuthFailureSignatureFailure,
-        "The request repeats an earlier one exactly (same SecretId, Timestamp, Nonce and Signature), and it changes something. Sign it again with a new `Nonce`.",
-        "该请求与之前的请求完全相同（SecretId、Timestamp、Nonce、Signature 均相同）且会产生变更，请使用新的 `Nonce` 重新签名。",
+        "This write request was rejected as a replay: an earlier request had the same SecretId, Timestamp, Nonce and Signature. Sign it again with a new `Nonce`.",
+        "该变更请求被视为重放而拒绝：其 SecretId、Timestamp、Nonce 和 Signature 与之前的请求相同。请使用新的 `Nonce` 重新签名。",
     )
 }
 

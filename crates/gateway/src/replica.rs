@@ -36,8 +36,8 @@ struct CaughtUp {
 fn unavailable() -> Error {
     Error::new(
         Code::ServiceUnavailable,
-        "The metadata store of the service does not answer. Clusters continue to serve their clients, but are not managed meanwhile. Try again; the operator finds the reason in the log of `cetcd serve`.",
-        "服务的元数据存储无响应。各集群仍在为客户端提供服务，但暂时无法管理。请稍后重试；运维人员可在 `cetcd serve` 的日志中查看原因。",
+        "The metadata store is not responding. etcd clusters continue to serve their clients, but cannot be managed until the store is back. Try again later, or check the log of `cetcd serve` for the cause.",
+        "元数据存储无响应。各 etcd 集群仍在为客户端提供服务，但在存储恢复前无法管理。请稍后重试，或在 `cetcd serve` 的日志中查看原因。",
     )
 }
 

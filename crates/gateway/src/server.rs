@@ -85,7 +85,7 @@ impl<S: Dispatch> Gateway<S> {
             let (stream, peer) = match accepted {
                 Ok(accepted) => accepted,
                 Err(error) => {
-                    tracing::warn!(%error, "accepting a connection failed");
+                    tracing::warn!(%error, "cannot accept a connection");
                     tokio::time::sleep(ACCEPT_PAUSE).await;
                     continue;
                 }
@@ -108,7 +108,7 @@ impl<S: Dispatch> Gateway<S> {
             self.inner.changes.wait().await;
         };
         if tokio::time::timeout(options.shutdown_grace, finished).await.is_err() {
-            tracing::warn!("requests were still under way when the time to finish them ended");
+            tracing::warn!("the shutdown grace period expired with requests still in progress");
         }
         connections.shutdown().await;
         self.inner.changes.reopen();
@@ -208,7 +208,7 @@ struct Connection<S> {
 impl<S: Dispatch> Connection<S> {
     async fn run(self, mut stream: TcpStream, acceptor: Option<TlsAcceptor>) {
         let Some((place, source)) = self.entrance.admit(&mut stream, self.peer).await else {
-            tracing::debug!(peer = %self.peer, "the connection is not let in: there is no place, or its proxy says nothing of use");
+            tracing::debug!(peer = %self.peer, "rejected the connection: the connection limit is reached, or the PROXY protocol header is missing or invalid");
             return;
         };
         // Answers are written whole; waiting for more would only delay them. Failing to set it costs speed alone.
@@ -224,7 +224,7 @@ impl<S: Dispatch> Connection<S> {
         match handshake {
             Ok(Ok(stream)) => self.serve(stream, place, from).await,
             Ok(Err(error)) => tracing::debug!(%error, peer = %self.peer, "the TLS handshake failed"),
-            Err(_) => tracing::debug!(peer = %self.peer, "the TLS handshake did not end in time"),
+            Err(_) => tracing::debug!(peer = %self.peer, "the TLS handshake timed out"),
         }
     }
 
@@ -265,7 +265,7 @@ impl<S: Dispatch> Connection<S> {
         let result = tokio::select! {
             biased;
             result = watcher.watch(connection) => result,
-            why = over.next() => return tracing::debug!(%peer, why, "the connection is closed"),
+            why = over.next() => return tracing::debug!(%peer, why, "closing the connection"),
         };
         if let Err(error) = result {
             tracing::debug!(%error, %peer, "the connection failed");
@@ -301,11 +301,11 @@ impl Activity {
         let (mut longest, mut begun) = (first, 0);
         while tokio::time::timeout(longest, self.place.given_away()).await.is_err() {
             if self.is_idle_since(begun) {
-                return "it was idle for too long";
+                return "idle timeout";
             }
             (longest, begun) = (IDLE, self.requests().begun);
         }
-        "it gives way to another, since it has no request under way"
+        "idle, and its slot is needed for a new connection"
     }
 
     /// Whether no request began after the first `begun`, and all have ended.

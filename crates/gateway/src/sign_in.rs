@@ -62,12 +62,12 @@ impl SignIn {
         question: impl FnOnce(&Providers) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Response> {
         let busy =
-            || refused(StatusCode::SERVICE_UNAVAILABLE, "Too many are signing in at once. Try again in a moment.");
+            || refused(StatusCode::SERVICE_UNAVAILABLE, "Too many sign-ins are in progress. Try again in a moment.");
         let _place = self.places.try_acquire().map_err(|_| busy())?;
         let providers = Arc::clone(&self.providers);
         let answer = tokio::task::spawn_blocking(move || question(&providers)).await;
         answer.map_err(|_| busy())?.map_err(|error| {
-            tracing::warn!(%error, "a sign-in by a login elsewhere failed");
+            tracing::warn!(%error, "an OIDC sign-in failed");
             refused(StatusCode::BAD_GATEWAY, &error.to_string())
         })
     }
@@ -119,10 +119,19 @@ async fn offered(State(sign_in): State<Option<Arc<SignIn>>>) -> Response {
 async fn redeem(State(sign_in): State<Option<Arc<SignIn>>>, request: Result<Json<Return>, JsonRejection>) -> Response {
     let Json(back) = match request {
         Ok(request) => request,
-        Err(error) => return refused(error.status(), &error.body_text()),
+        Err(error) if error.status() == StatusCode::PAYLOAD_TOO_LARGE => {
+            return refused(error.status(), "The request body is too large.");
+        }
+        Err(error) => {
+            let message = "Expected an application/json body with the fields Provider, Code, Verifier and RedirectUri.";
+            return refused(error.status(), message);
+        }
     };
     let Some(sign_in) = sign_in else {
-        return refused(StatusCode::NOT_FOUND, "This service has no logins elsewhere.");
+        return refused(
+            StatusCode::NOT_FOUND,
+            "Single sign-on is not configured on this server. Sign in with a key pair.",
+        );
     };
     let now = SystemClock.now();
     let token = sign_in.ask(move |providers| {

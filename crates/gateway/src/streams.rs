@@ -143,10 +143,16 @@ impl EventStreams {
     ) -> Response<Body> {
         let ticket = headers.get(TICKET).and_then(|ticket| ticket.to_str().ok()).unwrap_or_default();
         let Some(Ticket { owner, context, .. }) = self.take(ticket) else {
-            return refused(StatusCode::FORBIDDEN, "This ticket is not good, or not any more: ask for another.\n");
+            return refused(
+                StatusCode::FORBIDDEN,
+                "The stream ticket is invalid, expired or already used. Request a new one with OpenEtcdEventStream.\n",
+            );
         };
         let Some(slots) = self.slots(&owner) else {
-            return refused(StatusCode::SERVICE_UNAVAILABLE, "Too many streams are open: try again later.\n");
+            return refused(
+                StatusCode::SERVICE_UNAVAILABLE,
+                "Too many event streams are open. Close one, or try again later.\n",
+            );
         };
         let until = Instant::now() + LIFE;
         let (alive, gone) = oneshot::channel();

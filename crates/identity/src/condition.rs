@@ -102,7 +102,10 @@ const TEXT_OPERATORS: &str = "string_equal, string_not_equal, string_equal_ignor
 impl Condition {
     /// The conditions of a statement, which may have none.
     pub(crate) fn of(place: &str, value: Option<Json>, about: Subject) -> Result<Vec<Self>, Error> {
-        let wanted = r#"an object like {"ip_equal":{"qcs:ip":"10.0.0.0/8"}}"#;
+        let wanted = [
+            r#"an object like {"ip_equal":{"qcs:ip":"10.0.0.0/8"}}"#,
+            r#"对象，如 {"ip_equal":{"qcs:ip":"10.0.0.0/8"}}"#,
+        ];
         match value {
             None => Ok(Vec::new()),
             Some(Json::Object(conditions)) => Self::read_all(place, conditions, about),
@@ -116,11 +119,18 @@ impl Condition {
         for (operator, keys) in object.0 {
             let place = format!("{place}.{operator}");
             let Json::Object(keys) = keys else {
-                return Err(Error::WrongKind { place, wanted: r#"an object like {"qcs:ip":"10.0.0.0/8"}"# });
+                return Err(Error::WrongKind {
+                    place,
+                    wanted: [r#"an object like {"qcs:ip":"10.0.0.0/8"}"#, r#"对象，如 {"qcs:ip":"10.0.0.0/8"}"#],
+                });
             };
             for (key, values) in keys.0 {
                 let place = format!("{place}.{key}");
-                let values = texts(&place, values, r#"a text or a list of texts, like "10.0.0.0/8""#)?;
+                let values = texts(
+                    &place,
+                    values,
+                    [r#"a string or a list of strings, like "10.0.0.0/8""#, r#"字符串或字符串列表，如 "10.0.0.0/8""#],
+                )?;
                 conditions.push(Self::read(&place, &operator, &key, &values, about)?);
             }
         }
@@ -139,7 +149,9 @@ impl Condition {
         let test = match key {
             IP if positive == "ip_equal" => {
                 let networks = values.iter().map(|value| network(value)).collect::<Option<_>>();
-                Test::Ip(networks.ok_or_else(|| wrong("an address or a network, like `10.0.0.0/8`"))?)
+                Test::Ip(networks.ok_or_else(|| {
+                    wrong(["an IP address or a network, such as `10.0.0.0/8`", "IP 地址或网段，如 `10.0.0.0/8`"])
+                })?)
             }
             IP => return Err(unknown(operator, IP_OPERATORS)),
             TIME => {
@@ -152,7 +164,12 @@ impl Condition {
                     _ => return Err(unknown(operator, TIME_OPERATORS)),
                 };
                 let times = values.iter().map(|value| value.parse().ok()).collect::<Option<_>>();
-                Test::Time(order, times.ok_or_else(|| wrong("a time like `2026-12-24T18:00:00+08:00`"))?)
+                Test::Time(
+                    order,
+                    times.ok_or_else(|| {
+                        wrong(["a time like `2026-12-24T18:00:00+08:00`", "时间，如 `2026-12-24T18:00:00+08:00`"])
+                    })?,
+                )
             }
             REGION | ISSUER | SUBJECT | AUDIENCE if key == REGION || about == Subject::Login => {
                 let comparison = match positive.as_str() {
@@ -267,7 +284,7 @@ mod tests {
             refused(r#"{"date_not_less_than":{"qcs:current_time":"2026-12-24T12:00:00Z"}}"#).contains("date_equal")
         );
         assert!(refused(r#"{"ip_equal":{"qcs:ip":"10.0.0.300"}}"#).contains("10.0.0.0/8"));
-        assert!(refused(r#"{"ip_equal":{"qcs:ip":[]}}"#).contains("list of texts"));
+        assert!(refused(r#"{"ip_equal":{"qcs:ip":[]}}"#).contains("list of strings"));
         assert!(refused(r#"{"ip_equal":"10.0.0.1"}"#).contains("an object"));
     }
 }

@@ -22,15 +22,15 @@ pub enum Error {
     WrongKind {
         /// The place, such as `statement[0].effect`.
         place: String,
-        /// What it must be, with an example.
-        wanted: &'static str,
+        /// What it must be, with an example, in English and in Chinese.
+        wanted: [&'static str; 2],
     },
     /// Something that must be there is not.
     Missing {
         /// The place.
         place: String,
-        /// What it must be, with an example.
-        wanted: &'static str,
+        /// What it must be, with an example, in English and in Chinese.
+        wanted: [&'static str; 2],
     },
     /// A name that means nothing here.
     Unknown {
@@ -78,34 +78,33 @@ impl Error {
     pub fn english(&self) -> String {
         match self {
             Self::TooLong { most } => {
-                format!("The policy document is longer than {most} bytes. Make several policies of it.")
+                format!("The policy document exceeds the limit of {} KiB. Split it into several policies.", most / 1024)
             }
             Self::NotJson { reason } => format!(
-                "The policy document is not a JSON object ({reason}). It looks like {{\"version\":\"2.0\",\"statement\":[…]}}."
+                "The policy document is not a JSON object ({reason}). Expected the form {{\"version\":\"2.0\",\"statement\":[…]}}."
             ),
-            Self::WrongKind { place, wanted } => format!("`{place}` of the policy document must be {wanted}."),
-            Self::Missing { place, wanted } => {
-                format!("`{place}` is missing from the policy document: it must be {wanted}.")
+            Self::WrongKind { place, wanted: [wanted, _] } => {
+                format!("`{place}` in the policy document must be {wanted}.")
+            }
+            Self::Missing { place, wanted: [wanted, _] } => {
+                format!("`{place}` is missing from the policy document. Expected {wanted}.")
             }
             Self::Unknown { place, name, known } => {
-                format!("`{}` is not known in `{place}` of the policy document. Use one of: {known}.", echo(name))
+                format!("`{}` is not supported in `{place}` of the policy document. Use one of: {known}.", echo(name))
             }
             Self::Twice { place } => {
-                format!(
-                    "The policy document has `{}` twice, and one of them would be ignored. Remove one.",
-                    echo(place)
-                )
+                format!("`{}` appears twice in the policy document. Remove one of them.", echo(place))
             }
             Self::NoSuchAction { place, action } => format!(
-                "`{}` in `{place}` of the policy document fits no action. Write it like `cetcd:DescribeEtcdInstances`, `cetcd:Describe*` or `*`; `cetcd api actions` lists all.",
+                "`{}` in `{place}` of the policy document matches no action. Use a form such as `cetcd:DescribeEtcdInstances`, `cetcd:Describe*` or `*`. List the actions with `cetcd api actions`.",
                 echo(action)
             ),
             Self::Resource { place, resource } => format!(
-                "`{}` in `{place}` of the policy document can be no resource. Write `*`, or a name like `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234`, in which region and account may be empty and `*` stands for anything.",
+                "`{}` in `{place}` of the policy document is not a valid resource. Use `*` or a name such as `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234`. The region and account may be empty, and `*` is a wildcard.",
                 echo(resource)
             ),
             Self::OtherAccount { account, resource } => format!(
-                "`{}` belongs to another account, on which a policy has no effect. Write `uin/{account}`, or leave the account empty.",
+                "`{}` belongs to another account, so the policy would have no effect on it. Use `uin/{account}`, or leave the account empty.",
                 echo(resource)
             ),
         }
@@ -114,12 +113,14 @@ impl Error {
     /// The text in Chinese.
     pub fn chinese(&self) -> String {
         match self {
-            Self::TooLong { most } => format!("策略文档超过 {most} 字节，请拆分为多个策略。"),
+            Self::TooLong { most } => format!("策略文档超过 {} KiB 的上限，请拆分为多个策略。", most / 1024),
             Self::NotJson { reason } => {
                 format!("策略文档不是 JSON 对象（{reason}），正确形式如 {{\"version\":\"2.0\",\"statement\":[…]}}。")
             }
-            Self::WrongKind { place, wanted } => format!("策略文档中 `{place}` 的类型不正确，应为：{wanted}。"),
-            Self::Missing { place, wanted } => format!("策略文档缺少 `{place}`，应为：{wanted}。"),
+            Self::WrongKind { place, wanted: [_, wanted] } => {
+                format!("策略文档中的 `{place}` 不正确，应为：{wanted}。")
+            }
+            Self::Missing { place, wanted: [_, wanted] } => format!("策略文档缺少 `{place}`，应为：{wanted}。"),
             Self::Unknown { place, name, known } => {
                 format!("策略文档的 `{place}` 中不支持 `{}`，可用：{known}。", echo(name))
             }

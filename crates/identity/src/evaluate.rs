@@ -65,12 +65,14 @@ impl Because {
     /// The text in English, as the end of a sentence.
     pub fn english(&self) -> String {
         match self {
-            Self::Root => "the root user may do everything".to_owned(),
-            Self::Everyone => "everyone may do it".to_owned(),
-            Self::Statement { policy, number } => format!("statement {number} of the policy `{policy}` decides"),
+            Self::Root => "the root user has all permissions".to_owned(),
+            Self::Everyone => "this action is allowed for every user".to_owned(),
+            Self::Statement { policy, number } => {
+                format!("the request matches statement {number} of the policy `{policy}`")
+            }
             Self::Unreadable { policy } => {
                 format!(
-                    "the policy `{policy}` cannot be read by this release, and denies everything until it is written again"
+                    "the policy `{policy}` cannot be read by this cetcd release, so it denies all requests until it is saved again"
                 )
             }
             Self::Nothing => "no policy allows it".to_owned(),
@@ -82,8 +84,10 @@ impl Because {
         match self {
             Self::Root => "主账号拥有全部权限".to_owned(),
             Self::Everyone => "所有用户均可执行".to_owned(),
-            Self::Statement { policy, number } => format!("由策略 `{policy}` 的第 {number} 条语句决定"),
-            Self::Unreadable { policy } => format!("当前版本无法读取策略 `{policy}`，在重新写入之前拒绝全部操作"),
+            Self::Statement { policy, number } => format!("请求匹配策略 `{policy}` 的第 {number} 条语句"),
+            Self::Unreadable { policy } => {
+                format!("当前版本的 cetcd 无法读取策略 `{policy}`，在重新保存之前该策略拒绝全部请求")
+            }
             Self::Nothing => "没有策略允许此操作".to_owned(),
         }
     }

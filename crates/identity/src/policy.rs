@@ -89,11 +89,12 @@ impl Statement {
             members(place, object, ["effect", "action", "resource", "condition"])?;
         let within = |name: &str| format!("{place}.{name}");
         let effect = self::effect(&within("effect"), effect)?;
-        let wanted = "an action or a list of them, like `cetcd:Describe*`";
+        let wanted =
+            ["an action or a list of actions, such as `cetcd:Describe*`", "接口或接口列表，如 `cetcd:Describe*`"];
         let actions = required(&within("action"), action, wanted)?;
         // The cloud's own documents write `name/cetcd:…` as well.
         let pattern = |action: String| Pattern::new(action.strip_prefix("name/").unwrap_or(&action));
-        let wanted = "a resource or a list of them; `*` for all";
+        let wanted = ["a resource or a list of resources (`*` for all)", "资源或资源列表（`*` 表示全部）"];
         let read = |name: String| match Resources::parse(&name) {
             Some(resources) => Ok((name, resources)),
             None => Err(Error::Resource { place: within("resource"), resource: name }),
@@ -118,10 +119,13 @@ pub(crate) fn statements(document: &str) -> Result<Vec<(String, Object)>, Error>
     let [version, statements] = members("", object, ["version", "statement"])?;
     match version {
         Some(Json::Text(version)) if version == VERSION => {}
-        Some(_) => return Err(Error::WrongKind { place: "version".to_owned(), wanted: r#""2.0""# }),
-        None => return Err(Error::Missing { place: "version".to_owned(), wanted: r#""2.0""# }),
+        Some(_) => return Err(Error::WrongKind { place: "version".to_owned(), wanted: [r#""2.0""#; 2] }),
+        None => return Err(Error::Missing { place: "version".to_owned(), wanted: [r#""2.0""#; 2] }),
     }
-    let wanted = r#"a list of statements like {"effect":"allow","action":"cetcd:Describe*","resource":"*"}"#;
+    let wanted = [
+        r#"a list of statements like {"effect":"allow","action":"cetcd:Describe*","resource":"*"}"#,
+        r#"语句列表，语句形如 {"effect":"allow","action":"cetcd:Describe*","resource":"*"}"#,
+    ];
     let place = || "statement".to_owned();
     let statements = match statements {
         Some(Json::List(statements)) if !statements.is_empty() => statements,
@@ -133,14 +137,14 @@ pub(crate) fn statements(document: &str) -> Result<Vec<(String, Object)>, Error>
         let place = format!("statement[{index}]");
         match statement {
             Json::Object(statement) => Ok((place, statement)),
-            _ => Err(Error::WrongKind { place, wanted: "an object" }),
+            _ => Err(Error::WrongKind { place, wanted: ["an object", "对象"] }),
         }
     };
     statements.into_iter().enumerate().map(read).collect()
 }
 
 pub(crate) fn effect(place: &str, value: Option<Json>) -> Result<Effect, Error> {
-    let (place, wanted) = (place.to_owned(), "`allow` or `deny`");
+    let (place, wanted) = (place.to_owned(), ["`allow` or `deny`", "`allow` 或 `deny`"]);
     match value {
         Some(Json::Text(effect)) if effect == "allow" => Ok(Effect::Allow),
         Some(Json::Text(effect)) if effect == "deny" => Ok(Effect::Deny),
@@ -158,7 +162,7 @@ pub(crate) fn members<const N: usize>(
     let mut found = [const { None }; N];
     for (name, value) in object.0 {
         let Some(index) = names.iter().position(|known| *known == name) else {
-            let place = if place.is_empty() { "the top" } else { place }.to_owned();
+            let place = if place.is_empty() { "(top level)" } else { place }.to_owned();
             return Err(Error::Unknown { place, name, known: names.join(", ") });
         };
         if found[index].replace(value).is_some() {
@@ -169,7 +173,7 @@ pub(crate) fn members<const N: usize>(
     Ok(found)
 }
 
-pub(crate) fn required(place: &str, value: Option<Json>, wanted: &'static str) -> Result<Vec<String>, Error> {
+pub(crate) fn required(place: &str, value: Option<Json>, wanted: [&'static str; 2]) -> Result<Vec<String>, Error> {
     match value {
         Some(value) => texts(place, value, wanted),
         None => Err(Error::Missing { place: place.to_owned(), wanted }),
@@ -177,7 +181,7 @@ pub(crate) fn required(place: &str, value: Option<Json>, wanted: &'static str) -
 }
 
 /// A text, or a list of texts that is not empty.
-pub(crate) fn texts(place: &str, value: Json, wanted: &'static str) -> Result<Vec<String>, Error> {
+pub(crate) fn texts(place: &str, value: Json, wanted: [&'static str; 2]) -> Result<Vec<String>, Error> {
     let wrong = || Error::WrongKind { place: place.to_owned(), wanted };
     match value {
         Json::Text(text) => Ok(vec![text]),

@@ -34,25 +34,25 @@ pub fn presets() -> Vec<Preset> {
         Preset {
             id: ADMINISTRATOR,
             name: "AdministratorAccess",
-            description: "Everything, the account's users and policies included.",
+            description: "Full access, including the account's users and policies.",
             document: allow(vec!["*".to_owned()]),
         },
         Preset {
             id: 101,
             name: "QcloudCetcdFullAccess",
-            description: "Everything about etcd instances.",
+            description: "Full access to etcd instances.",
             document: allow(vec!["cetcd:*".to_owned()]),
         },
         Preset {
             id: 102,
             name: "QcloudCetcdReadOnlyAccess",
-            description: "Seeing etcd instances and how they are, without their credentials and keys.",
+            description: "Read-only access to etcd instances and their status. No access to credentials or stored keys.",
             document: of(&[Class::Read]),
         },
         Preset {
             id: 103,
             name: "QcloudCetcdOperatorAccess",
-            description: "Seeing and changing etcd instances, without deleting anything and without credentials.",
+            description: "View and change etcd instances. No deletion and no access to credentials.",
             document: of(&[Class::Read, Class::Write]),
         },
     ]

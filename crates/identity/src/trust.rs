@@ -10,11 +10,16 @@ const ACTION: &str = "sts:AssumeRole";
 const LOGIN_ACTION: &str = "sts:AssumeRoleWithWebIdentity";
 
 /// A principal, with an example of each form.
-const PRINCIPAL: &str =
-    "an account or a user, like `qcs::cam::uin/100000000001:root` or `qcs::cam::uin/100000000001:uin/100000000011`";
+const PRINCIPAL: [&str; 2] = [
+    "an account or a user, like `qcs::cam::uin/100000000001:root` or `qcs::cam::uin/100000000001:uin/100000000011`",
+    "账号或用户，如 `qcs::cam::uin/100000000001:root` 或 `qcs::cam::uin/100000000001:uin/100000000011`",
+];
 
 /// An identity provider, with an example.
-const PROVIDER: &str = "an identity provider of the settings, like `qcs::cam::uin/100000000001:oidc-provider/github`";
+const PROVIDER: [&str; 2] = [
+    "an identity provider from the server settings, like `qcs::cam::uin/100000000001:oidc-provider/github`",
+    "服务配置中的身份提供商，如 `qcs::cam::uin/100000000001:oidc-provider/github`",
+];
 
 /// Whom a role trusts, statement by statement.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -78,7 +83,7 @@ impl Statement {
         let within = |name: &str| format!("{place}.{name}");
         let effect = effect(&within("effect"), allows)?;
         let mut is_login = None;
-        for action in required(&within("action"), action, "`name/sts:AssumeRole`")? {
+        for action in required(&within("action"), action, ["`name/sts:AssumeRole`"; 2])? {
             let named = [ACTION, LOGIN_ACTION]
                 .iter()
                 .position(|known| action.strip_prefix("name/").unwrap_or(&action) == *known);
@@ -88,7 +93,13 @@ impl Statement {
             };
             // They have principals of different kinds.
             if is_login.replace(named == 1).is_some_and(|before| before != (named == 1)) {
-                return Err(Error::WrongKind { place: within("action"), wanted: "one action a statement" });
+                return Err(Error::WrongKind {
+                    place: within("action"),
+                    wanted: [
+                        "a single action (use a separate statement for each action)",
+                        "单个接口（每个接口请使用单独的语句）",
+                    ],
+                });
             }
         }
         let is_login = is_login.unwrap_or_default();
@@ -104,7 +115,10 @@ impl Statement {
                 named.map(|name| read(name).ok_or_else(wrong)).collect::<Result<_, _>>()?
             }
             Some(_) => {
-                let wanted = r#"an object like {"qcs":["qcs::cam::uin/100000000001:root"]}"#;
+                let wanted = [
+                    r#"an object like {"qcs":["qcs::cam::uin/100000000001:root"]}"#,
+                    r#"对象，如 {"qcs":["qcs::cam::uin/100000000001:root"]}"#,
+                ];
                 return Err(Error::WrongKind { place: within("principal"), wanted });
             }
             None => return Err(Error::Missing { place: within("principal"), wanted }),
@@ -113,7 +127,10 @@ impl Statement {
         let conditions = Condition::of(&within("condition"), condition, about)?;
         // Anybody can have a token of a public provider.
         if is_login && effect == Effect::Allow && !conditions.iter().any(Condition::names_subject) {
-            let wanted = r#"whom of the provider is meant, like {"string_equal":{"oidc:sub":"repo:me/app:ref:refs/heads/main"}}"#;
+            let wanted = [
+                r#"a condition that limits which of the provider's identities are trusted, like {"string_equal":{"oidc:sub":"repo:me/app:ref:refs/heads/main"}}"#,
+                r#"限定信任该提供商哪些身份的条件，如 {"string_equal":{"oidc:sub":"repo:me/app:ref:refs/heads/main"}}"#,
+            ];
             return Err(Error::Missing { place: within("condition"), wanted });
         }
         Ok(Self { effect, principals, conditions })

@@ -15,7 +15,7 @@ use std::{
 };
 
 use jiff::{SignedDuration, Timestamp};
-use jsonwebtoken::{DecodingKey, Validation, decode, decode_header, jwk::JwkSet};
+use jsonwebtoken::{DecodingKey, Validation, decode, decode_header, errors::ErrorKind, jwk::JwkSet};
 use secrecy::{ExposeSecret, SecretString};
 use serde::{Deserialize, de::DeserializeOwned};
 
@@ -49,12 +49,10 @@ pub struct Claims {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The settings name no such provider.
-    #[error(
-        "there is no identity provider `{0}`; `identity.providers` in the service's settings names those there are"
-    )]
+    #[error("the identity provider `{0}` is not configured; use a name from the server setting `identity.providers`")]
     UnknownProvider(String),
     /// Its keys cannot be had. It may help to try again.
-    #[error("the keys of the identity provider cannot be read from {url}: {reason}")]
+    #[error("cannot read the identity provider's configuration or keys from {url}: {reason}")]
     Unreachable {
         /// What was asked.
         url: String,
@@ -62,7 +60,7 @@ pub enum Error {
         reason: String,
     },
     /// The token is not one of the provider's, not for this service, or not good now.
-    #[error("the identity provider's token is not accepted: {0}")]
+    #[error("the identity provider's token was rejected: {0}")]
     Refused(String),
 }
 
@@ -122,7 +120,6 @@ impl Providers {
     /// [`Error`]; only [`Error::Unreachable`] may go away by itself.
     pub fn verify(&self, provider: &str, token: &str, now: Timestamp) -> Result<Claims, Error> {
         let issuer = self.issuer(provider)?;
-        let refused = |error: jsonwebtoken::errors::Error| Error::Refused(error.to_string());
         let header = decode_header(token).map_err(refused)?;
         let key = self.key(issuer, header.kid.as_deref(), now)?;
         let mut wanted = Validation::new(header.alg);
@@ -140,7 +137,9 @@ impl Providers {
             return Err(Error::Refused("it has expired".to_owned()));
         }
         if said.nbf.is_some_and(|from| from - LEEWAY > seconds) {
-            return Err(Error::Refused("it is not good yet".to_owned()));
+            return Err(Error::Refused(
+                "it is not valid yet; check the clocks of the provider and the server".to_owned(),
+            ));
         }
         let audiences = match said.aud {
             Audience::One(audience) => vec![audience],
@@ -176,7 +175,9 @@ impl Providers {
                     return found.ok_or_else(|| Error::Refused("it is signed by an unknown key".to_owned()));
                 }
                 // What was good an hour ago is no worse for the provider being away.
-                Err(error) if found.is_some() => tracing::warn!(%error, "continuing with the keys known before"),
+                Err(error) if found.is_some() => {
+                    tracing::warn!(%error, "cannot refresh the identity provider's keys; using the cached keys")
+                }
                 Err(error) => return Err(error),
             }
         }
@@ -194,7 +195,7 @@ impl Providers {
         let discovered: Discovered = self.read(Question { url: &url, form: None, client: None })?;
         let wrong = |reason: String| Error::Unreachable { url: url.clone(), reason };
         if discovered.issuer != issuer {
-            return Err(wrong(format!("it is `{}` by its own account", discovered.issuer)));
+            return Err(wrong(format!("the discovery document names a different issuer, `{}`", discovered.issuer)));
         }
         let places = [
             Some(&discovered.jwks_uri),
@@ -202,7 +203,7 @@ impl Providers {
             discovered.token_endpoint.as_ref(),
         ];
         if let Some(open) = places.into_iter().flatten().find(|place| !is_private(place)) {
-            return Err(wrong(format!("it names `{open}`, which is not https")));
+            return Err(wrong(format!("the discovery document contains the URL `{open}`, which does not use HTTPS")));
         }
         Ok(discovered)
     }
@@ -210,8 +211,27 @@ impl Providers {
     fn read<T: DeserializeOwned>(&self, question: Question<'_>) -> Result<T, Error> {
         let failed = |reason: String| Error::Unreachable { url: question.url.to_owned(), reason };
         let text = (self.ask)(question).map_err(failed)?;
-        serde_json::from_slice(&text).map_err(|error| failed(error.to_string()))
+        serde_json::from_slice(&text)
+            .map_err(|_| failed("the response is not a valid OpenID Connect JSON document".to_owned()))
     }
+}
+
+/// Explains why a token failed validation. The library's own messages are the names of its error variants.
+fn refused(error: jsonwebtoken::errors::Error) -> Error {
+    Error::Refused(match error.kind() {
+        ErrorKind::InvalidSignature => "its signature does not match the provider's key".to_owned(),
+        ErrorKind::InvalidIssuer => "its issuer (`iss`) is not the configured issuer of this provider".to_owned(),
+        ErrorKind::InvalidAudience => "its audience (`aud`) is not the audience configured on this server".to_owned(),
+        ErrorKind::InvalidAlgorithm | ErrorKind::InvalidAlgorithmName | ErrorKind::UnsupportedAlgorithm => {
+            "its signing algorithm (`alg`) is not supported for the provider's key".to_owned()
+        }
+        ErrorKind::MissingRequiredClaim(claim) => format!("it lacks the required claim `{claim}`"),
+        ErrorKind::InvalidClaimFormat(claim) => format!("its claim `{claim}` is malformed"),
+        ErrorKind::InvalidToken | ErrorKind::Base64(_) | ErrorKind::Json(_) | ErrorKind::Utf8(_) => {
+            "it is not a well-formed JWT with the claims `iss`, `sub`, `aud` and `exp`".to_owned()
+        }
+        _ => "it cannot be verified with the provider's key".to_owned(),
+    })
 }
 
 /// What is read of a provider's description of itself.

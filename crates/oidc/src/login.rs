@@ -83,7 +83,8 @@ impl Providers {
         ];
         let secret = client.secret.as_ref().map(|secret| (client.id.as_str(), secret));
         let answer = (self.ask)(Question { url: &url, form: Some(&form), client: secret }).map_err(Error::Refused)?;
-        let given: Given = serde_json::from_slice(&answer).map_err(|error| Error::Refused(error.to_string()))?;
+        let given: Given = serde_json::from_slice(&answer)
+            .map_err(|_| Error::Refused("the token endpoint's response has no `id_token`".to_owned()))?;
         Ok(given.id_token)
     }
 
@@ -98,7 +99,12 @@ impl Providers {
             Discovered { authorization_endpoint: Some(authorization), token_endpoint: Some(token), .. } => {
                 Ok(Door { authorization, token })
             }
-            _ => Err(Error::Unreachable { url: issuer.clone(), reason: "it has no logins for people".to_owned() }),
+            _ => Err(Error::Unreachable {
+                url: issuer.clone(),
+                reason:
+                    "the discovery document lacks the authorization or token endpoint that browser sign-in requires"
+                        .to_owned(),
+            }),
         });
         doors().insert(issuer.clone(), Known { since: now, found: found.clone() });
         found

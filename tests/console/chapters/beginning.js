@@ -71,7 +71,7 @@ chapter('the wizard makes a cluster and shows its five steps', async ({ page }) 
   await page.getByRole('button', { name: 'Create', exact: true }).click();
   if (!PROMETHEUS) {
     // The server has no binary to run: the page says what the API says of it, and goes on without.
-    await page.getByRole('alert').getByText('it has no binary to run').waitFor();
+    await page.getByRole('alert').getByText('the server has no Prometheus binary').waitFor();
     await page.getByRole('alert').getByText('UnsupportedOperation').waitFor();
     await page.getByRole('button', { name: 'Options' }).click();
     await page.getByLabel('Prometheus', { exact: true }).selectOption('none');

@@ -81,7 +81,7 @@ chapter('a key is made, edited and deleted, and a newer write is not lost', asyn
   await page.getByRole('button', { name: 'Edit' }).click();
   etcdctl('put orders/1值 newer');
   await save('stale');
-  await dialog().getByText('changed since it was read').waitFor();
+  await dialog().getByText('modified after you read it').waitFor();
   await dialog().getByRole('button', { name: 'Cancel' }).click();
   await page.getByRole('button', { name: 'Read again' }).click();
   await page.getByText('newer', { exact: true }).waitFor();

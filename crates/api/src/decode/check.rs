@@ -20,9 +20,22 @@ pub(super) fn string(field: &FieldInfo, text: &str, path: &Path<'_>) -> Result<V
     let short = text.chars().take(field.min_length).count() < field.min_length;
     let control = text.chars().any(|c| c.is_control() && !(field.multiline && (c == '\n' || c == '\t' || c == '\r')));
     let unlisted = !field.values.is_empty() && !field.values.contains(&text);
-    let unformed = field.format.is_some_and(|format| !format.accepts(text));
-    if long || short || control || unlisted || unformed {
-        return Err(refused(field, &text.chars().take(128).collect::<String>(), path));
+    let error = || refused(field, &text.chars().take(128).collect::<String>(), path);
+    if unlisted {
+        return Err(error().expected_one_of(field.values));
+    }
+    if long || short {
+        return Err(match (field.min_length, field.max_length) {
+            (0, max) => error().expected(format!("at most {max} characters"), format!("最多 {max} 个字符")),
+            (min, max) => error().expected(format!("{min} to {max} characters"), format!("{min} 至 {max} 个字符")),
+        });
+    }
+    if control {
+        return Err(error().expected("text without control characters", "不含控制字符的文本"));
+    }
+    if let Some(format) = field.format.filter(|format| !format.accepts(text)) {
+        let (en, zh) = format.expected();
+        return Err(error().expected(en, zh));
     }
     Ok(Value::from(text))
 }
@@ -32,22 +45,31 @@ pub(super) fn integer(field: &FieldInfo, number: i128, path: &Path<'_>) -> Resul
     let small = field.min.is_some_and(|min| number < min);
     let large = field.max.is_some_and(|max| number > max);
     let unlisted = !field.one_of.is_empty() && !field.one_of.iter().any(|one| i128::from(*one) == number);
-    if small || large || unlisted {
-        return Err(refused(field, &number, path));
+    if unlisted {
+        return Err(refused(field, &number, path).expected_one_of(field.one_of));
     }
-    Ok(())
+    let (en, zh) = match (field.min, field.max) {
+        (Some(min), Some(max)) if small || large => (format!("{min} to {max}"), format!("{min} 至 {max}")),
+        (Some(min), None) if small => (format!("at least {min}"), format!("不小于 {min}")),
+        (None, Some(max)) if large => (format!("at most {max}"), format!("不大于 {max}")),
+        _ => return Ok(()),
+    };
+    Err(refused(field, &number, path).expected(en, zh))
 }
 
 /// The number of elements of a finished list, and the names of its filters.
 pub(super) fn list(field: &FieldInfo, items: &[Value], path: &Path<'_>) -> Result<(), Error> {
     if items.len() < field.min_items {
-        return Err(Error::wrong_value("[]", path));
+        let (min, max) = (field.min_items, field.max_items);
+        let error = Error::wrong_value("[]", path);
+        return Err(error.expected(format!("{min} to {max} items"), format!("{min} 至 {max} 项")));
     }
     if !field.filter_names.is_empty() {
         for (index, item) in items.iter().enumerate() {
             let name = item.get("Name").and_then(Value::as_str).unwrap_or_default();
             if !field.filter_names.contains(&name) {
-                return Err(Error::wrong_value(name, Path::Field(&Path::Index(path, index), "Name")));
+                let error = Error::wrong_value(name, Path::Field(&Path::Index(path, index), "Name"));
+                return Err(error.expected_one_of(field.filter_names));
             }
         }
     }

@@ -97,7 +97,7 @@ structure! {
         "SourceIp" source_ip: String => example("127.0.0.1");
         /// The policy statement that allowed the request, if policies restrict the user. For a denied request, Message
         /// gives the reason.
-        "Decided" decided: Option<String> => example("statement 1 of the policy `one-instance` decides");
+        "Decided" decided: Option<String> => example("the request matches statement 1 of the policy `one-instance`");
         /// The request parameters as JSON, with secrets redacted, truncated to 4,096 characters. Null if they could not
         /// be parsed.
         "Parameters" parameters: Option<String> => example("{}");

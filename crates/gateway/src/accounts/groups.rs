@@ -100,7 +100,7 @@ pub async fn add_user(store: &dyn Store, account: &str, id: u64, user: &str) -> 
         // Those that were deleted make room.
         profile.groups.retain(|group| present.contains(group) && *group != id);
         if profile.groups.len() >= MAX_GROUPS_OF_USER {
-            return Err(Error::TooMany { what: "groups of the user", most: MAX_GROUPS_OF_USER });
+            return Err(Error::TooMany { what: "groups per user", most: MAX_GROUPS_OF_USER });
         }
         profile.groups.push(id);
         Ok(())

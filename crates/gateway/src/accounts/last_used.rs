@@ -47,7 +47,7 @@ impl LastUsed {
         tokio::spawn(async move {
             match put(store.as_ref(), &secret_id, now).await {
                 Ok(()) => known.next(&secret_id, second - second.rem_euclid(DAY) + DAY),
-                Err(error) => tracing::debug!(%error, "the use of a key pair is not recorded yet"),
+                Err(error) => tracing::debug!(%error, "cannot record when the key pair was last used"),
             }
         });
     }

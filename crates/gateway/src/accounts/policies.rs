@@ -211,7 +211,7 @@ pub(super) fn add(policies: &mut Vec<Attached>, present: &[u64], new: Attached) 
         return Ok(());
     }
     if policies.len() >= MAX_ATTACHED {
-        return Err(Error::TooMany { what: "policies attached", most: MAX_ATTACHED });
+        return Err(Error::TooMany { what: "attached policies", most: MAX_ATTACHED });
     }
     policies.push(new);
     Ok(())

@@ -219,7 +219,7 @@ impl KeyRecord {
         if secret_id_key(&record.secret_id) == entry.key {
             Ok(record)
         } else {
-            Err(Error::Record { key: entry.key.clone(), reason: "it names another SecretId".to_owned() })
+            Err(Error::Record { key: entry.key.clone(), reason: "its SecretId does not match its key".to_owned() })
         }
     }
 
@@ -227,9 +227,9 @@ impl KeyRecord {
         let key = secret_id_key(&self.secret_id);
         let bad = |reason: &str| Error::Record { key: key.clone(), reason: reason.to_owned() };
         let ciphertext =
-            STANDARD.decode(&self.sealed_secret_key).map_err(|_| bad("the sealed secret is not base64"))?;
+            STANDARD.decode(&self.sealed_secret_key).map_err(|_| bad("the encrypted secret is not valid base64"))?;
         let secret = sealer.open(&key, &ciphertext)?;
-        let secret = std::str::from_utf8(&secret).map_err(|_| bad("the secret is not text"))?;
+        let secret = std::str::from_utf8(&secret).map_err(|_| bad("the secret is not valid UTF-8"))?;
         Ok(KeyPair {
             secret_id: self.secret_id.into(),
             secret_key: SecretString::from(secret),

@@ -53,22 +53,22 @@ impl From<Refusal> for Error {
         match refusal {
             Refusal::Disabled => Self::new(
                 Code::AuthFailureSecretIdNotFound,
-                "The account of this SecretId is disabled. `cetcd account enable` on the service's host enables it.",
-                "该 SecretId 所属账号已被禁用，可在服务所在主机上通过 `cetcd account enable` 启用。",
+                "The account of this SecretId is disabled. To enable it, run `cetcd account enable` on the server.",
+                "该 SecretId 所属账号已被禁用。如需启用，请在服务器上执行 `cetcd account enable`。",
             ),
             Refusal::Denied(source) => Self::new(
                 Code::IpInBlacklist,
                 format!(
-                    "The account denies requests from {source}. `cetcd account sources` on the service's host changes that."
+                    "The source address {source} is on the account's deny list. To change the list, run `cetcd account sources` on the server."
                 ),
-                format!("该账号禁止来自 {source} 的请求，可在服务所在主机上通过 `cetcd account sources` 修改。"),
+                format!("来源地址 {source} 在该账号的黑名单中。如需修改，请在服务器上执行 `cetcd account sources`。"),
             ),
             Refusal::NotAllowed(source) => Self::new(
                 Code::IpNotInWhitelist,
                 format!(
-                    "The account does not allow requests from {source}. `cetcd account sources` on the service's host changes that."
+                    "The source address {source} is not on the account's allow list. To change the list, run `cetcd account sources` on the server."
                 ),
-                format!("该账号未允许来自 {source} 的请求，可在服务所在主机上通过 `cetcd account sources` 修改。"),
+                format!("来源地址 {source} 不在该账号的白名单中。如需修改，请在服务器上执行 `cetcd account sources`。"),
             ),
         }
     }

@@ -32,7 +32,10 @@ impl Handler<ModifyEtcdAttribute> for Service {
     ) -> Result<ModifyEtcdAttributeResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         if request.password.as_ref().is_some_and(|password| password.len() > LONGEST_PASSWORD) {
-            return Err(Error::wrong_value("[redacted]", "Password"));
+            return Err(Error::wrong_value("[redacted]", "Password").expected(
+                format!("at most {LONGEST_PASSWORD} bytes in UTF-8"),
+                format!("UTF-8 编码后最多 {LONGEST_PASSWORD} 字节"),
+            ));
         }
         if request.enable_auth == Some(false) && self.auth_is_on(&instance).await == Some(true) {
             return Err(stays_on(&instance.id));
@@ -130,7 +133,7 @@ impl Service {
         let asked = self.clusters.auth_enabled(instance, &members).await;
         asked
             .inspect_err(
-                |error| tracing::debug!(instance = %instance.id, %error, "whether authentication is on is unknown"),
+                |error| tracing::debug!(instance = %instance.id, %error, "cannot determine whether etcd authentication is on"),
             )
             .ok()
     }
@@ -155,7 +158,7 @@ fn stays_on(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "Authentication of the instance `{id}` is on, and `EnableAuth: false` does not turn it off: clients that send every field would open the data. DisableEtcdAuth turns it off, or `cetcd auth disable {id}`."
+            "Authentication is on for the instance `{id}`, and `EnableAuth: false` cannot turn it off. This protects the data from clients that send default values for every field. To turn it off, call DisableEtcdAuth or run `cetcd auth disable {id}`."
         ),
         format!(
             "实例 `{id}` 已启用认证，`EnableAuth: false` 不会将其关闭，以免自动填充全部字段的客户端误开放数据。如需关闭，请使用 DisableEtcdAuth 或 `cetcd auth disable {id}`。"
@@ -167,7 +170,7 @@ fn no_password(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "`EnableAuth` takes a password of the user root, and none is known of the instance `{id}`: give `Password` too."
+            "`EnableAuth` requires a password for the etcd user root, and the instance `{id}` has none stored. Set `Password` in the same request."
         ),
         format!("启用 `EnableAuth` 需要 root 账号密码，而实例 `{id}` 尚未设置，请同时传入 `Password`。"),
     )

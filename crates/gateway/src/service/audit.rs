@@ -45,10 +45,10 @@ impl Handler<DescribeEtcdAuditLog> for Service {
         let read = tokio::task::spawn_blocking(move || read_back(&options, &wanted, may_see)).await;
         let page = read.map_err(|error| error.to_string()).and_then(|page| page.map_err(|error| error.to_string()));
         let page = page.map_err(|reason| {
-            tracing::error!(reason, "the audit log cannot be read");
+            tracing::error!(reason, "cannot read the audit log");
             Error::new(
                 Code::InternalErrorUnexpectedInternal,
-                "The audit log cannot be read; the server's own log says why.",
+                "The audit log cannot be read. Check the server log for the cause.",
                 "无法读取审计日志，原因见服务端日志。",
             )
         })?;
@@ -60,7 +60,10 @@ impl Handler<DescribeEtcdAuditLog> for Service {
 }
 
 fn moment(text: &str) -> Result<Timestamp, Error> {
-    text.parse().map_err(|_| Error::wrong_value(text, "Before"))
+    text.parse().map_err(|_| {
+        Error::wrong_value(text, "Before")
+            .expected("a time such as 2026-12-24T18:00:00Z", "时间，如 2026-12-24T18:00:00Z")
+    })
 }
 
 fn shown(record: AuditRecord) -> EtcdAuditRecord {

@@ -29,7 +29,7 @@ impl Service {
         let outcome = outcome.map_err(refusal)?;
         // It is stored, and followed in any case: a store that fails now only makes the next request a moment early.
         if let Err(error) = self.accounts.refresh().await {
-            tracing::warn!(%error, "a change of the accounts was answered before it shows");
+            tracing::warn!(%error, "saved an account change but could not reload the accounts; the change may take effect late");
         }
         Ok(outcome)
     }
@@ -51,13 +51,13 @@ fn refusal(error: crate::Error) -> Error {
             (Code::OperationDenied, format!("`{name}` 是预设策略，不能修改，请创建自定义策略"))
         }
         Failed::NameTaken { name, .. } => (Code::ResourceInUse, format!("名称 `{name}` 已被使用，请更换名称")),
-        Failed::TooMany { most, .. } => (Code::LimitExceeded, format!("数量已达上限 {most}，请先删除一个")),
+        Failed::TooMany { most, .. } => (Code::LimitExceeded, format!("数量已达上限 {most}，请先移除一个")),
         Failed::TooManyKeys { user, .. } => {
-            (Code::LimitExceeded, format!("子用户 `{user}` 已有两个密钥，请先删除一个"))
+            (Code::LimitExceeded, format!("子用户 `{user}` 的密钥已达两个的上限，请先删除一个"))
         }
-        Failed::Conflict => (Code::ResourceInUse, "正被其他请求修改，请重试".to_owned()),
+        Failed::Conflict => (Code::ResourceInUse, "该变更与其他并发变更冲突，请重试".to_owned()),
         _ => {
-            tracing::error!(%error, "the accounts cannot be used");
+            tracing::error!(%error, "an account operation failed");
             return Error::internal();
         }
     };

@@ -88,8 +88,8 @@ fn has_ended(task: &Task) -> Error {
     let (id, state) = (&task.id, task.state.as_str());
     Error::new(
         Code::OperationDenied,
-        format!("The task `{id}` has ended already: {state}."),
-        format!("任务 `{id}` 已结束，状态为 {state}。"),
+        format!("The task `{id}` has already finished (state: {state}) and cannot be cancelled."),
+        format!("任务 `{id}` 已结束（状态：{state}），无法取消。"),
     )
 }
 
@@ -98,10 +98,10 @@ fn has_begun(task: &Task) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The upgrade `{id}` has restarted a member with the new version, and etcd's data goes forward only: wait until it has ended. A version that does not serve is rolled back by itself."
+            "The upgrade `{id}` cannot be cancelled: a member has already restarted with the new version, and etcd data cannot be downgraded. Wait for the upgrade to finish. If the new version fails to serve requests, it is rolled back automatically."
         ),
         format!(
-            "升级任务 `{id}` 已有成员以新版本启动，而 etcd 数据不可回退，请等待其结束。若新版本无法提供服务，将自动回滚。"
+            "升级任务 `{id}` 无法取消：已有成员以新版本重启，而 etcd 数据不可降级。请等待升级完成。若新版本无法提供服务，将自动回滚。"
         ),
     )
 }
@@ -111,10 +111,10 @@ fn is_in_force(task: &Task) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The task `{id}` has changed etcd's authentication already, and what it was before is not known: wait until the task has ended, then change it with ModifyEtcdAttribute or DisableEtcdAuth."
+            "The task `{id}` cannot be cancelled: it has already changed etcd authentication, and the previous setting is unknown. Wait for the task to finish, then call ModifyEtcdAttribute or DisableEtcdAuth."
         ),
         format!(
-            "任务 `{id}` 已变更 etcd 认证，且变更前的状态未知，无法撤销。请等待任务结束，再通过 ModifyEtcdAttribute 或 DisableEtcdAuth 调整。"
+            "任务 `{id}` 无法取消：它已变更 etcd 认证，且变更前的设置未知。请等待任务完成，再调用 ModifyEtcdAttribute 或 DisableEtcdAuth。"
         ),
     )
 }
@@ -124,11 +124,14 @@ fn cannot(task: &Task) -> Error {
     let (id, kind) = (&task.id, task.type_name());
     let (en, zh) = match task.kind {
         TaskKind::CreateInstance | TaskKind::RestoreRemoteSnapshot => (
-            "Where it makes a new instance, DeleteEtcdInstance ends it.",
-            "如为新建实例，可通过 DeleteEtcdInstance 终止。",
+            "If the task is creating a new instance, stop it by deleting the instance with DeleteEtcdInstance.",
+            "如果该任务正在新建实例，可通过 DeleteEtcdInstance 删除实例来终止。",
         ),
-        TaskKind::CreateSnapshot => ("DeleteEtcdSnapshot ends it.", "可通过 DeleteEtcdSnapshot 终止。"),
-        _ => ("Wait until it has ended.", "请等待其结束。"),
+        TaskKind::CreateSnapshot => (
+            "To stop it, delete the snapshot with DeleteEtcdSnapshot.",
+            "如需终止，请通过 DeleteEtcdSnapshot 删除该快照。",
+        ),
+        _ => ("Wait for it to finish.", "请等待其结束。"),
     };
     Error::new(
         Code::OperationDenied,

@@ -140,7 +140,7 @@ impl Service {
 
     pub(super) async fn issued(&self, id: &InstanceId) -> Result<Vec<IssuedCertificate>, Error> {
         let all = issued::all(self.store.as_ref(), &self.sealer, id).await;
-        all.map_err(|error| store_error("read the certificates issued for programs", &error))
+        all.map_err(|error| store_error("read the issued client certificates", &error))
     }
 }
 
@@ -163,15 +163,17 @@ fn trusted(id: &InstanceId, all: &InstanceCertificates) -> Result<BTreeSet<Strin
 
 /// Why is for the log only.
 pub(super) fn unusable(id: &InstanceId, error: &cetcd_pki::Error) -> Error {
-    tracing::error!(instance = %id, %error, "the CA of the instance cannot be used");
+    tracing::error!(instance = %id, %error, "cannot use the instance's CA");
     Error::internal()
 }
 
 fn asks_for_none(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
-        format!("The instance `{id}` does not ask clients for certificates, so that none would mean anything."),
-        format!("实例 `{id}` 不要求客户端证书，签发证书没有意义。"),
+        format!(
+            "The instance `{id}` does not use client certificates: `Https` or `ClientCertAuth` is off. Clients can connect without one."
+        ),
+        format!("实例 `{id}` 不使用客户端证书：`Https` 或 `ClientCertAuth` 未开启。客户端无需证书即可连接。"),
     )
 }
 
@@ -179,7 +181,7 @@ pub(super) fn not_made(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The instance `{id}` is still being made. Try again once it runs; DescribeEtcdCreatingProgress says how far it is."
+            "The instance `{id}` is still being created. Try again when it is running. DescribeEtcdCreatingProgress shows the progress."
         ),
         format!("实例 `{id}` 仍在创建中，请在其运行后重试，可通过 DescribeEtcdCreatingProgress 查看进度。"),
     )
@@ -189,7 +191,7 @@ fn being_replaced(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The CA of the instance `{id}` is being replaced, and what it issued will end with it. Try again when the task `rotate_credentials` has ended; DescribeEtcdTasks shows it."
+            "The CA of the instance `{id}` is being rotated, so a certificate issued now would stop working with the old CA. Try again when the task `rotate_credentials` has finished. DescribeEtcdTasks shows its progress."
         ),
         format!(
             "实例 `{id}` 的 CA 正在轮换，现在签发的证书会随旧 CA 一起失效。请在 `rotate_credentials` 任务结束后重试，可通过 DescribeEtcdTasks 查看。"
@@ -201,8 +203,10 @@ fn too_many(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The instance `{id}` has {MOST} certificates that have not ended. Issue them for longer and to fewer programs, or replace them all with RotateEtcdCredentials."
+            "The instance `{id}` has reached the limit of {MOST} unexpired client certificates. Wait for some to expire, or invalidate them all with RotateEtcdCredentials."
         ),
-        format!("实例 `{id}` 未到期的证书已达 {MOST} 个。请减少签发数量，或通过 RotateEtcdCredentials 全部更换。"),
+        format!(
+            "实例 `{id}` 未到期的客户端证书已达 {MOST} 个的上限。请等待部分证书到期，或通过 RotateEtcdCredentials 使其全部失效。"
+        ),
     )
 }

@@ -27,8 +27,8 @@ impl Handler<RenewEtcdInstance> for Service {
                 let id = &instance.id;
                 return Err(Error::new(
                     Code::OperationDenied,
-                    format!("The instance `{id}` is paid by the hour. ModifyEtcdConfiguration with `ChargeType` PREPAID changes that."),
-                    format!("实例 `{id}` 按小时计费，可通过 ModifyEtcdConfiguration 将 `ChargeType` 改为 PREPAID。"),
+                    format!("The instance `{id}` is billed by the hour, so it cannot be renewed. To switch to prepaid billing, call ModifyEtcdConfiguration with `ChargeType` PREPAID."),
+                    format!("实例 `{id}` 按小时计费，无法续费。如需改为预付费，请调用 ModifyEtcdConfiguration 并将 `ChargeType` 设为 PREPAID。"),
                 ));
             }
             instance.spec.charge = instance.spec.charge.renewed(request.period, instance.created_at, context.now);

@@ -71,11 +71,13 @@ impl Service {
 
 /// No member answered; why is for the log alone.
 pub(super) fn unresponsive(id: &InstanceId, reason: &str) -> Error {
-    tracing::warn!(instance = %id, reason, "no member answers a request");
+    tracing::warn!(instance = %id, reason, "no member responded to a request");
     Error::new(
         Code::ResourceUnavailable,
-        format!("No member of the instance `{id}` answers at present. DescribeEtcdHealth says what is wrong."),
-        format!("实例 `{id}` 当前没有成员响应，可通过 DescribeEtcdHealth 查看原因。"),
+        format!(
+            "No member of the instance `{id}` is responding. Run `cetcd status {id}` or call DescribeEtcdHealth to find the cause."
+        ),
+        format!("实例 `{id}` 没有成员响应。请执行 `cetcd status {id}` 或调用 DescribeEtcdHealth 查看原因。"),
     )
 }
 
@@ -84,7 +86,7 @@ pub(super) fn unconfirmed(id: &InstanceId, error: &cetcd_etcd::Error) -> Error {
     match error {
         cetcd_etcd::Error::Refused { reason, .. } => Error::new(
             Code::OperationDenied,
-            format!("etcd refuses this change: {reason}"),
+            format!("etcd rejected the change: {reason}"),
             format!("etcd 拒绝了此变更：{reason}"),
         ),
         error => unresponsive(id, &error.to_string()),

@@ -31,7 +31,10 @@ impl Service {
         let outcome = self.store.txn(txn).await.map_err(|error| store_error("write a change", &error))?;
         // The change is durable whether or not the view shows it, so a slow view is no reason to refuse.
         if outcome.succeeded && !self.view_reaches(outcome.revision).await {
-            tracing::warn!(revision = outcome.revision, "the view is behind; a change was answered before it shows");
+            tracing::warn!(
+                revision = outcome.revision,
+                "the cache lags behind the metadata store; reads may not show a saved change yet"
+            );
         }
         Ok(outcome.succeeded)
     }
@@ -46,7 +49,11 @@ impl Service {
         if self.view_reaches(revision).await {
             return Ok(());
         }
-        tracing::error!(revision, reached = self.view.revision(), "the view stands still; a change was refused");
+        tracing::error!(
+            revision,
+            reached = self.view.revision(),
+            "rejected a change because the cache did not catch up with the metadata store"
+        );
         Err(Error::of(Code::ServiceUnavailable))
     }
 }
@@ -60,12 +67,12 @@ pub(super) fn store_error(doing: &'static str, error: &cetcd_store::Error) -> Er
         tracing::error!(error = error.with_causes(), "cannot {doing}");
         return Error::new(
             Code::InternalErrorUnexpectedInternal,
-            "The service cannot store changes at present. Nothing that runs is affected. Try again; its operator finds the reason in the log of `cetcd serve`.",
-            "服务当前无法保存变更，正在运行的集群不受影响。请稍后重试；运维人员可在 `cetcd serve` 的日志中查看原因。",
+            "The metadata store is not accepting changes. Running etcd clusters are not affected. Try again later, or check the log of `cetcd serve` for the cause.",
+            "元数据存储当前不接受变更。正在运行的 etcd 集群不受影响。请稍后重试，或在 `cetcd serve` 的日志中查看原因。",
         );
     }
     if error.is_retryable() || matches!(error, cetcd_store::Error::Closed) {
-        tracing::warn!(%error, "cannot {doing} now");
+        tracing::warn!(%error, "cannot {doing}: the metadata store is temporarily unavailable");
         return Error::of(Code::ServiceUnavailable);
     }
     tracing::error!(error = error.with_causes(), "cannot {doing}");

@@ -142,9 +142,9 @@ impl Service {
         Err(Error::new(
             Code::OperationDenied,
             format!(
-                "The prepaid period of the instance `{id}` has ended. RenewEtcdInstance first; clients are let in again then."
+                "The prepaid period of the instance `{id}` has expired, and clients are blocked. Renew it with RenewEtcdInstance to restore access."
             ),
-            format!("实例 `{id}` 的预付费已到期，请先通过 RenewEtcdInstance 续费，续费后客户端即可连接。"),
+            format!("实例 `{id}` 的预付费已到期，客户端已无法连接。请通过 RenewEtcdInstance 续费以恢复访问。"),
         ))
     }
 

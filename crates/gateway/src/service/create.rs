@@ -90,8 +90,8 @@ impl Handler<CreateEtcdInstance> for Service {
 fn overtaken() -> Error {
     Error::new(
         Code::ResourceInUse,
-        "Other instances are being created at this moment. Try again.",
-        "正在创建其他实例，请重试。",
+        "The request conflicted with other requests that are creating instances. Try again.",
+        "该请求与其他创建实例的请求冲突，请重试。",
     )
 }
 
@@ -153,7 +153,9 @@ impl Service {
 fn quota_reached(limit: usize, region: &str) -> Error {
     Error::new(
         Code::LimitExceededQuotaEtcdLimit,
-        format!("The account has reached its quota of {limit} etcd instances in the region `{region}`."),
-        format!("账号在地域 `{region}` 的 etcd 实例数已达到配额 {limit}。"),
+        format!(
+            "The account has reached its quota of {limit} etcd instances in the region `{region}`. Delete an instance, or ask the server's operator to raise the quota."
+        ),
+        format!("账号在地域 `{region}` 的 etcd 实例数已达到配额 {limit}。请删除实例，或联系服务运维人员提高配额。"),
     )
 }

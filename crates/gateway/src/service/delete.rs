@@ -83,7 +83,7 @@ fn protected(instance: &Instance) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The instance `{id}` is protected from deletion. Turn that off with DisableEtcdInstanceDeletionProtection first."
+            "The instance `{id}` is protected from deletion. Turn off deletion protection with DisableEtcdInstanceDeletionProtection first."
         ),
         format!("实例 `{id}` 已开启删除保护，请先通过 DisableEtcdInstanceDeletionProtection 关闭。"),
     )

@@ -34,7 +34,7 @@ impl Discovery for StoredTargets {
     async fn targets(&self, prometheus: &str, instance: &str, token: &str) -> Option<Value> {
         let id = PrometheusId::parse(prometheus)?;
         let secrets = records::prometheus_secrets(self.store.as_ref(), &self.sealer, &id).await;
-        let secrets = secrets.inspect_err(|error| tracing::warn!(prometheus = %id, %error, "its token")).ok()??;
+        let secrets = secrets.inspect_err(|error| tracing::warn!(prometheus = %id, %error, "cannot read the service discovery token of a Prometheus instance")).ok()??;
         if !bool::from(secrets.token.as_bytes().ct_eq(token.as_bytes())) {
             return None;
         }
@@ -60,7 +60,8 @@ impl StoredTargets {
         let status = self.view.status(&instance.id)?;
         let proxy = if is_read_by_proxy(&instance, &status) {
             let record = metrics_proxy::read(self.store.as_ref(), &self.sealer).await;
-            let record = record.inspect_err(|error| tracing::warn!(%error, "where the metrics proxy listens"));
+            let record =
+                record.inspect_err(|error| tracing::warn!(%error, "cannot read the address of the metrics proxy"));
             Some(record.ok()??.value.listen)
         } else {
             None

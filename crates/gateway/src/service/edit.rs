@@ -22,7 +22,7 @@ use crate::{Context, Handler, dry_run};
 impl Handler<SetEtcdKey> for Service {
     async fn handle(&self, context: &Context, request: SetEtcdKeyRequest) -> Result<SetEtcdKeyResponse, Error> {
         let value = BASE64_STANDARD.decode(&request.content);
-        let value = Some(value.map_err(|_| invalid("Content", "it has to be in base64", "应为 base64 编码"))?);
+        let value = Some(value.map_err(|_| invalid("Content", "must be base64-encoded", "应为 base64 编码"))?);
         let edit = Edit::Key { key: decoded("Key", &request.key)?, value, mod_revision: request.mod_revision };
         self.edit(context, &request.instance_id, &edit).await.map(|()| SetEtcdKeyResponse {})
     }
@@ -42,7 +42,7 @@ impl Handler<RevokeEtcdLease> for Service {
         request: RevokeEtcdLeaseRequest,
     ) -> Result<RevokeEtcdLeaseResponse, Error> {
         let lease = u64::from_str_radix(&request.lease, 16);
-        let lease = lease.map_err(|_| invalid("Lease", "it has to be hexadecimal digits", "应为十六进制数字"))?;
+        let lease = lease.map_err(|_| invalid("Lease", "must be a hexadecimal lease ID", "应为十六进制的租约 ID"))?;
         let edit = Edit::Revoke(lease.cast_signed());
         self.edit(context, &request.instance_id, &edit).await.map(|()| RevokeEtcdLeaseResponse {})
     }
@@ -78,7 +78,7 @@ impl Service {
 fn written_meanwhile() -> Error {
     Error::new(
         Code::ResourceInUse,
-        "The key exists already, or was changed since it was read. Read it again, and decide by what it holds now.",
-        "该键已存在，或在读取之后被修改过。请重新读取，再根据当前的值决定。",
+        "The key already exists, or was modified after you read it. Read its current value, then try again.",
+        "该键已存在，或在读取之后被修改过。请重新读取当前值后重试。",
     )
 }

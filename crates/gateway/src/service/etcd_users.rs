@@ -72,8 +72,8 @@ impl Handler<SetEtcdUser> for Service {
         if request.name == ROOT {
             return Err(Error::new(
                 Code::OperationDenied,
-                "The user `root` has the role `root` and no other. ModifyEtcdAttribute changes its password.",
-                "用户 `root` 只拥有角色 `root`，其密码可通过 ModifyEtcdAttribute 修改。",
+                "The etcd user `root` cannot be changed with this action. It always has only the role `root`. To change its password, call ModifyEtcdAttribute.",
+                "不能通过此接口修改 etcd 用户 `root`，它始终只拥有角色 `root`。如需修改其密码，请调用 ModifyEtcdAttribute。",
             ));
         }
         let user = WantedUser {
@@ -96,7 +96,11 @@ impl Handler<SetEtcdRole> for Service {
             let place = format!("Permissions.{number}");
             let wanted = read(&place, permission)?;
             if permissions.iter().any(|other| other.is_of_the_same_keys(&wanted)) {
-                return Err(invalid(&place, "the same keys are named before it", "与前面的权限范围相同"));
+                return Err(invalid(
+                    &place,
+                    "an earlier permission covers exactly the same keys. Merge the two",
+                    "与前面的某项权限范围完全相同，请将两者合并",
+                ));
             }
             permissions.push(wanted);
         }
@@ -134,8 +138,8 @@ impl Service {
             Ok(()) => Ok(()),
             Err(cetcd_etcd::Error::NoSuchRole { name }) => Err(Error::new(
                 Code::ResourceNotFound,
-                format!("The cluster has no role `{name}`. SetEtcdRole makes it."),
-                format!("集群中没有角色 `{name}`，可通过 SetEtcdRole 创建。"),
+                format!("The etcd role `{name}` does not exist. Create it with SetEtcdRole."),
+                format!("etcd 角色 `{name}` 不存在，请通过 SetEtcdRole 创建。"),
             )),
             Err(error) => Err(unconfirmed(&instance.id, &error)),
         }
@@ -149,8 +153,8 @@ fn refuse_root(name: &str) -> Result<(), Error> {
     }
     Err(Error::new(
         Code::OperationDenied,
-        "The user and the role `root` stay as they are: the service manages the cluster by them.",
-        "用户和角色 `root` 由服务用于管理集群，不能修改或删除。",
+        "The etcd user `root` and the role `root` cannot be changed or deleted, because cetcd uses them to manage the cluster.",
+        "etcd 用户 `root` 和角色 `root` 由 cetcd 用于管理集群，不能修改或删除。",
     ))
 }
 
@@ -190,20 +194,24 @@ fn described(permission: &Permission) -> EtcdPermission {
 /// The reverse of that.
 fn read(place: &str, permission: &EtcdPermission) -> Result<Permission, Error> {
     let bytes = |text: &str| match permission.encoding.as_deref() {
-        Some("base64") => BASE64_STANDARD
-            .decode(text)
-            .map_err(|_| invalid(place, "it is not written in base64", "不是有效的 base64 编码")),
+        Some("base64") => BASE64_STANDARD.decode(text).map_err(|_| {
+            invalid(
+                place,
+                "`Key` and `RangeEnd` must be valid base64 if `Encoding` is base64",
+                "`Encoding` 为 base64 时，`Key` 和 `RangeEnd` 必须是有效的 base64 编码",
+            )
+        }),
         _ => Ok(text.as_bytes().to_vec()),
     };
     let key = bytes(&permission.key)?;
     let scope = permission.scope.as_deref().filter(|scope| !scope.is_empty()).unwrap_or("key");
     let end = permission.range_end.as_deref().filter(|end| !end.is_empty());
     if end.is_some() != (scope == "range") {
-        let english = "`RangeEnd` goes with `Scope` range, and with no other";
-        return Err(invalid(place, english, "`RangeEnd` 必须且只能与 `Scope` 为 range 时一起设置"));
+        let english = "`RangeEnd` is required if `Scope` is range, and is not allowed otherwise";
+        return Err(invalid(place, english, "`Scope` 为 range 时必须设置 `RangeEnd`，其他情况下不能设置"));
     }
     if scope == "key" && key.is_empty() {
-        let english = "`Key` is empty. `Scope` prefix with an empty key means all keys";
+        let english = "`Key` is empty. To cover all keys, set `Scope` to prefix";
         return Err(invalid(place, english, "`Key` 为空；如需表示全部键，请将 `Scope` 设为 prefix"));
     }
     let (from, to) = match scope {
@@ -215,7 +223,7 @@ fn read(place: &str, permission: &EtcdPermission) -> Result<Permission, Error> {
         _ => (if key.is_empty() { vec![0] } else { key }, end.map(bytes).transpose()?.unwrap_or_else(|| vec![0])),
     };
     if scope == "range" && to <= from {
-        return Err(invalid(place, "`RangeEnd` does not come after `Key`", "`RangeEnd` 必须位于 `Key` 之后"));
+        return Err(invalid(place, "`RangeEnd` must sort after `Key`", "`RangeEnd` 必须位于 `Key` 之后"));
     }
     let access = match permission.kind.as_str() {
         "read" => Access::Read,
@@ -265,7 +273,7 @@ mod tests {
             read("Permissions.3", &permission).unwrap_err().to_string()
         };
         assert!(refused("", "key", None).contains("all keys"));
-        assert!(refused("/b", "range", Some("/a")).contains("does not come after"));
+        assert!(refused("/b", "range", Some("/a")).contains("must sort after"));
         assert!(refused("/a", "range", None).contains("`Permissions.3`"));
         assert!(refused("/a", "prefix", Some("/b")).contains("Scope"));
     }

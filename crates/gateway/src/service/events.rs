@@ -67,7 +67,7 @@ impl Handler<OpenEtcdEventStream> for Service {
             Error::new(
                 Code::RequestLimitExceeded,
                 "Too many event streams were requested but not opened. Open one of them, or retry in 30 seconds.",
-                "申请后尚未打开的事件流过多，请先打开，或半分钟后重试。",
+                "申请后尚未打开的事件流过多。请打开其中一个，或在 30 秒后重试。",
             )
         })?;
         Ok(OpenEtcdEventStreamResponse { ticket, path: crate::streams::PATH.to_owned() })

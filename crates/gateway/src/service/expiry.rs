@@ -22,7 +22,7 @@ impl Service {
                 continue;
             }
             if let Err(error) = self.end(&instance, since, now).await {
-                tracing::warn!(instance = %id, %error, "an instance whose lease has ended stays for now");
+                tracing::warn!(instance = %id, %error, "cannot delete an instance whose prepaid period has expired; will retry");
             }
         }
     }
@@ -49,7 +49,10 @@ impl Service {
             Ok(())
         };
         self.converge(&context, &id, TaskKind::ModifyAttribute, keep_backups).await?;
-        tracing::warn!(instance = id, "the instance is deleted: its lease ended long ago. Its backups stay");
+        tracing::warn!(
+            instance = id,
+            "deleting the instance because it was not renewed after its prepaid period expired; its backups are kept"
+        );
         let request = DeleteEtcdInstanceRequest { instance_id: id };
         Handler::<DeleteEtcdInstance>::handle(self, &context, request).await.map(drop)
     }

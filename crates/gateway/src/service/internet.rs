@@ -119,7 +119,12 @@ impl Service {
 /// Each network once, in order.
 fn networks(texts: &[String]) -> Result<Vec<IpNet>, Error> {
     let read = |(index, text): (usize, &String)| {
-        network(text).ok_or_else(|| Error::wrong_value(text, format_args!("AllowedNetworks.{index}")))
+        network(text).ok_or_else(|| {
+            Error::wrong_value(text, format_args!("AllowedNetworks.{index}")).expected(
+                "an IP address, or a CIDR network with no host bits set (10.0.0.0/8, not 10.0.0.1/8)",
+                "IP 地址，或主机位全为 0 的 CIDR 网段（如 10.0.0.0/8，而非 10.0.0.1/8）",
+            )
+        })
     };
     let mut all: Vec<IpNet> = texts.iter().enumerate().map(read).collect::<Result<_, _>>()?;
     all.sort_unstable();
@@ -130,8 +135,8 @@ fn networks(texts: &[String]) -> Result<Vec<IpNet>, Error> {
 fn not_configured() -> Error {
     Error::new(
         Code::UnsupportedOperation,
-        "The service has no public address to give: set `internet.address` and `internet.ports` in its settings (CETCD_INTERNET_ADDRESS and CETCD_INTERNET_PORTS).",
-        "服务未配置公网地址，请在服务设置中配置 `internet.address` 与 `internet.ports`（CETCD_INTERNET_ADDRESS 与 CETCD_INTERNET_PORTS）。",
+        "Public access is not configured on this server. Set `internet.address` and `internet.ports` in the server settings (CETCD_INTERNET_ADDRESS and CETCD_INTERNET_PORTS).",
+        "此服务器未配置公网访问。请在服务配置中设置 `internet.address` 与 `internet.ports`（CETCD_INTERNET_ADDRESS 与 CETCD_INTERNET_PORTS）。",
     )
 }
 
@@ -139,7 +144,7 @@ fn unguarded(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "Nothing protects the instance `{id}` from anyone who reaches it: `Https` or `ClientCertAuth` is off, and so is etcd's authentication. Turn that on first, with ModifyEtcdAttribute: `EnableAuth` and `Password`."
+            "Public access cannot be enabled, because the instance `{id}` accepts anonymous clients: `Https` or `ClientCertAuth` is off, and so is etcd authentication. Turn on authentication first: call ModifyEtcdAttribute with `EnableAuth` and `Password`."
         ),
         format!(
             "实例 `{id}` 未开启 `Https` 或 `ClientCertAuth`，也未启用 etcd 认证，不能开放公网访问。请先通过 ModifyEtcdAttribute 设置 `EnableAuth` 与 `Password`。"
@@ -152,16 +157,20 @@ pub(super) fn needs_auth(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The instance `{id}` is open to the public, and its clients need no certificate: without authentication anybody could write. Close it first, with DisableEtcdInternet."
+            "Authentication cannot be turned off: the instance `{id}` has public access and does not require client certificates, so anyone could write to it. Turn off public access with DisableEtcdInternet first."
         ),
-        format!("实例 `{id}` 已开放公网访问且客户端无需证书，不能关闭认证。请先调用 DisableEtcdInternet。"),
+        format!(
+            "不能关闭认证：实例 `{id}` 已开放公网访问且不要求客户端证书，关闭后任何人都能写入。请先通过 DisableEtcdInternet 关闭公网访问。"
+        ),
     )
 }
 
 fn no_port_left(ports: usize) -> Error {
     Error::new(
         Code::ResourceInsufficient,
-        format!("All {ports} public ports are taken. Close another instance, or widen `internet.ports`."),
-        format!("{ports} 个公网端口均已被占用，请关闭其他实例的公网访问，或扩大 `internet.ports`。"),
+        format!(
+            "All {ports} public ports are in use. Turn off public access for another instance, or extend the range in the server setting `internet.ports`."
+        ),
+        format!("{ports} 个公网端口均已被占用。请关闭其他实例的公网访问，或扩大服务配置 `internet.ports` 的范围。"),
     )
 }

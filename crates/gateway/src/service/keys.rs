@@ -47,8 +47,10 @@ impl KeyAccess {
         let setting = format!("`console.keys = \"{value}\"`");
         Err(Error::new(
             Code::UnauthorizedOperation,
-            format!("{english} keys is turned off on this server. Its operator turns it on by the setting {setting}."),
-            format!("此服务未开启键的{chinese}，可由运维人员通过设置 {setting} 开启。"),
+            format!(
+                "{english} keys is turned off on this server. To turn it on, set {setting} in the server settings."
+            ),
+            format!("此服务器未开启键的{chinese}。如需开启，请在服务配置中设置 {setting}。"),
         ))
     }
 }
@@ -114,8 +116,10 @@ pub(super) fn decoded(name: &str, text: &str) -> Result<Vec<u8>, Error> {
     decoded.ok().filter(|key| !key.is_empty()).ok_or_else(|| {
         Error::new(
             Code::InvalidParameterValue,
-            format!("`{name}`: it has to be a key in base64, as `Encoded` and `Next` of an answer are."),
-            format!("`{name}`：应为 base64 编码的键，即应答中的 `Encoded` 或 `Next`。"),
+            format!(
+                "`{name}` must be a non-empty, base64-encoded key, such as the `Encoded` or `Next` value of a response."
+            ),
+            format!("`{name}` 应为非空的 base64 编码的键，例如响应中 `Encoded` 或 `Next` 的值。"),
         )
     })
 }

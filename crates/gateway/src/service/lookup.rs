@@ -60,7 +60,7 @@ impl Service {
         Err(Error::new(
             Code::OperationDenied,
             format!(
-                "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait until it has ended; DescribeEtcdTasks shows it."
+                "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
             ),
             format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
         ))
@@ -74,7 +74,7 @@ pub(super) fn well_formed(id: &str) -> Result<InstanceId, Error> {
     InstanceId::parse(id).ok_or_else(|| {
         Error::new(
             Code::InvalidParameterParam,
-            format!("`{shown}` is not the ID of an instance, which looks like `etcd-abcd1234`."),
+            format!("`{shown}` is not a valid instance ID. Expected an ID such as `etcd-abcd1234`."),
             format!("`{shown}` 不是实例 ID，实例 ID 形如 `etcd-abcd1234`。"),
         )
     })

@@ -49,8 +49,8 @@ fn wanted(names: Vec<String>) -> Result<Vec<Metric>, Error> {
         let there_are = Metric::ALL.map(Metric::name).join(", ");
         Error::new(
             Code::InvalidParameterValue,
-            format!("`MetricNames`: there is no metric {name:?}; there are {there_are}."),
-            format!("`MetricNames`：没有指标 {name:?}；可用指标：{there_are}。"),
+            format!("`MetricNames` contains the unknown metric {name:?}. Available metrics: {there_are}."),
+            format!("`MetricNames` 包含未知指标 {name:?}。可用指标：{there_are}。"),
         )
     })
 }

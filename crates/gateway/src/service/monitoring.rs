@@ -66,8 +66,8 @@ pub(super) fn watch(settings: EtcdMonitorSettings, vpc: Option<&Vpc>) -> Result<
         (None, Some(id)) => Ok(Some(Watch::Existing(id))),
         (Some(_), Some(id)) if !id.is_empty() => Err(Error::new(
             Code::InvalidParameterParam,
-            "`PrometheusCreationParam` and `ExistedPrometheusInstanceId` exclude each other: make a Prometheus, or name one.",
-            "`PrometheusCreationParam` 与 `ExistedPrometheusInstanceId` 不能同时指定。",
+            "`PrometheusCreationParam` and `ExistedPrometheusInstanceId` cannot be specified together. Either create a Prometheus instance or use an existing one.",
+            "`PrometheusCreationParam` 与 `ExistedPrometheusInstanceId` 不能同时指定。请新建 Prometheus 实例或使用已有实例，二者择一。",
         )),
         (Some(wanted), _) => {
             if let Some(vpc) = vpc {
@@ -124,7 +124,7 @@ impl Service {
             let key = records::prometheus_key(&id);
             let record: Option<Record<Prometheus>> = records::get(self.store.as_ref(), &key)
                 .await
-                .map_err(|error| store_error("read a Prometheus", &error))?;
+                .map_err(|error| store_error("read a Prometheus instance", &error))?;
             let record = record.filter(|record| is_callers(context, &record.value)).ok_or_else(unknown)?;
             if record.value.deleting {
                 return Err(status_error(text, "it is being deleted", "实例正在删除"));
@@ -139,7 +139,7 @@ impl Service {
         if !self.prometheus.can_run {
             return Err(Error::new(
                 Code::UnsupportedOperation,
-                "The service cannot create a Prometheus instance (`PrometheusCreationParam`): it has no binary to run. Install Debian's package `prometheus`, or set `prometheus.binary` (CETCD_PROMETHEUS_BINARY).",
+                "Cannot create a Prometheus instance (`PrometheusCreationParam`): the server has no Prometheus binary. Install the Debian package `prometheus`, or set `prometheus.binary` (CETCD_PROMETHEUS_BINARY).",
                 "服务未找到 prometheus 程序，不能创建 Prometheus 实例（`PrometheusCreationParam`）。请安装 Debian 软件包 `prometheus`，或设置 `prometheus.binary`（CETCD_PROMETHEUS_BINARY）。",
             ));
         }
@@ -149,7 +149,7 @@ impl Service {
             return Err(Error::new(
                 Code::ResourceInsufficient,
                 format!(
-                    "The account has {count} Prometheus instances in the region `{}`, and may have {most}. Name one of them in `ExistedPrometheusInstanceId`, or delete one with DeleteEtcdPrometheus.",
+                    "The account has {count} Prometheus instances in the region `{}`, and the limit is {most}. Use an existing one in `ExistedPrometheusInstanceId`, or delete one with DeleteEtcdPrometheus.",
                     context.region
                 ),
                 format!(
@@ -186,7 +186,9 @@ fn status_error(id: &str, en: &str, zh: &str) -> Error {
     let named = PrometheusId::parse(id).map_or_else(String::new, |id| format!(" `{id}`"));
     Error::new(
         Code::ResourceUnavailablePrometheusStatusError,
-        format!("The Prometheus instance{named} cannot be used: {en}. DescribeEtcdPrometheus lists those there are."),
+        format!(
+            "The Prometheus instance{named} cannot be used: {en}. List the available ones with DescribeEtcdPrometheus."
+        ),
         format!("Prometheus 实例{named} 不可用：{zh}。可通过 DescribeEtcdPrometheus 查看可用实例。"),
     )
 }

@@ -117,11 +117,11 @@ impl Handler<DescribeEtcdMemberLog> for Service {
         let page =
             self.clusters.log(&instance, ordinal, LogRange { from: request.from, lines }).await.map_err(|reason| {
                 let member = instance.id.member_name(ordinal);
-                tracing::warn!(member, reason, "a member's log cannot be read");
+                tracing::warn!(member, reason, "cannot read a member's log");
                 Error::new(
                     Code::ResourceUnavailable,
-                    format!("The log of `{member}` cannot be read at present. The service's own log says why."),
-                    format!("当前无法读取 `{member}` 的日志，原因见服务自身的日志。"),
+                    format!("The log of `{member}` cannot be read right now. Check the server log for the cause."),
+                    format!("当前无法读取 `{member}` 的日志，原因见服务端日志。"),
                 )
             })?;
         Ok(DescribeEtcdMemberLogResponse { lines: page.lines, next: page.next })
@@ -142,7 +142,7 @@ impl Service {
             if kind == OperationKind::MoveLeader && instance.spec.size == 1 {
                 return Err(Error::new(
                     Code::OperationDenied,
-                    format!("The instance `{id}` has one member: no other can lead."),
+                    format!("Leadership cannot be transferred: the instance `{id}` has only one member."),
                     format!("实例 `{id}` 只有一个成员，无法转移 Leader。"),
                 ));
             }
@@ -158,7 +158,7 @@ impl Service {
         id.member_ordinal(name).or_else(|| name.parse().ok()).filter(is_member).ok_or_else(|| {
             Error::new(
                 Code::ResourceNotFound,
-                format!("The instance `{id}` has no member `{name}`. `cetcd members {id}` lists them."),
+                format!("The instance `{id}` has no member `{name}`. List its members with `cetcd members {id}`."),
                 format!("实例 `{id}` 没有成员 `{name}`，可用 `cetcd members {id}` 查看。"),
             )
         })
@@ -171,7 +171,7 @@ pub(super) fn require_unpaused(instance: &Instance) -> Result<(), Error> {
     let (id, since) = (&instance.id, pause.since);
     Err(Error::new(
         Code::OperationDenied,
-        format!("The instance `{id}` was paused at {since}. End the pause first: `cetcd resume {id}`."),
+        format!("The instance `{id}` has been paused since {since}. Resume it first: `cetcd resume {id}`."),
         format!("实例 `{id}` 已于 {since} 暂停托管，请先执行 `cetcd resume {id}`。"),
     ))
 }

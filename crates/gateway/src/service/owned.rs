@@ -23,9 +23,11 @@ pub(super) fn require_owner(context: &Context, current: &Spec, wanted: &Spec) ->
     Err(Error::new(
         Code::OperationDenied,
         format!(
-            "The EtcdInstance `{name}` describes the size, version, subnets and storage of this instance. Change or delete that resource."
+            "The Kubernetes resource EtcdInstance `{name}` manages the size, version, subnets and storage of this instance. Change or delete that resource instead."
         ),
-        format!("该实例的规模、版本、子网和存储由 EtcdInstance `{name}` 描述，请修改或删除该资源。"),
+        format!(
+            "该实例的规模、版本、子网和存储由 Kubernetes 资源 EtcdInstance `{name}` 管理，请改为修改或删除该资源。"
+        ),
     ))
 }
 

@@ -33,7 +33,7 @@ pub(super) fn check_subnets<'a>(
         let known = names(here.map(|vpc| vpc.id.as_str()));
         Error::new(
             Code::ResourceNotFound,
-            format!("The VPC `{wanted}` does not exist in the region `{region}`, which has: {known}."),
+            format!("The VPC `{wanted}` does not exist in the region `{region}`. Available VPCs: {known}."),
             format!("地域 `{region}` 不存在 VPC `{wanted}`，该地域的 VPC：{known}。"),
         )
     })?;
@@ -42,8 +42,10 @@ pub(super) fn check_subnets<'a>(
         check_subnet(vpc, subnet)?;
         if !seen.insert(subnet) {
             return Err(refused(
-                format!("The subnet `{subnet}` is named more than once in the parameter `SubnetIds`."),
-                format!("参数 `SubnetIds` 中子网 `{subnet}` 重复。"),
+                format!(
+                    "The subnet `{subnet}` appears more than once in the parameter `SubnetIds`. List each subnet once."
+                ),
+                format!("参数 `SubnetIds` 中子网 `{subnet}` 重复，每个子网只能出现一次。"),
             ));
         }
     }
@@ -54,7 +56,7 @@ pub(super) fn check_subnets<'a>(
 pub(super) fn size(size: u64, parameter: &str) -> Result<u8, Error> {
     match u8::try_from(size) {
         Ok(size @ (1 | 3 | 5 | 7 | 9)) => Ok(size),
-        _ => Err(Error::wrong_value(size, parameter)),
+        _ => Err(Error::wrong_value(size, parameter).expected_one_of(&[1, 3, 5, 7, 9])),
     }
 }
 
@@ -66,7 +68,7 @@ pub(super) fn check_subnet(vpc: &Vpc, wanted: &str) -> Result<(), Error> {
     let known = names(vpc.subnets.iter().map(|subnet| subnet.id.as_str()));
     Err(Error::new(
         Code::ResourceNotFound,
-        format!("The subnet `{wanted}` does not exist in the VPC `{id}`, which has: {known}."),
+        format!("The subnet `{wanted}` does not exist in the VPC `{id}`. Available subnets: {known}."),
         format!("VPC `{id}` 不存在子网 `{wanted}`，该 VPC 的子网：{known}。"),
     ))
 }
@@ -101,8 +103,8 @@ pub(super) fn security(settings: Option<EtcdSecuritySettings>) -> Result<Securit
     let client_cert_auth = settings.client_cert_auth.unwrap_or(https);
     if client_cert_auth && !https {
         return Err(refused(
-            "`ClientCertAuth` cannot be true while `Https` is false: a client shows its certificate over TLS.",
-            "`Https` 为 false 时 `ClientCertAuth` 不能为 true：客户端证书通过 TLS 出示。",
+            "`ClientCertAuth` cannot be true while `Https` is false, because client certificates require TLS.",
+            "`Https` 为 false 时 `ClientCertAuth` 不能为 true，因为客户端证书需要 TLS。",
         ));
     }
     Ok(Security { https, client_cert_auth })
@@ -127,10 +129,10 @@ pub(super) fn auto_compaction(settings: EtcdAutoCompactionSettings) -> Result<Op
         let mode = mode.as_str();
         return Err(refused(
             format!(
-                "The `AutoCompactionRetention` `{retention}` does not fit the `AutoCompactionMode` `{mode}`: periodic takes a length of time such as 5m or 2h, revision a number of revisions."
+                "The `AutoCompactionRetention` `{retention}` is not valid for the `AutoCompactionMode` `{mode}`. For periodic, use a duration such as 5m or 2h (at most 292 years). For revision, use a number of revisions."
             ),
             format!(
-                "`AutoCompactionRetention` `{retention}` 与 `AutoCompactionMode` `{mode}` 不符：periodic 为时长（如 5m、2h），revision 为版本数。"
+                "`AutoCompactionRetention` `{retention}` 不适用于 `AutoCompactionMode` `{mode}`。periodic 应为时长，如 5m、2h（最长 292 年）；revision 应为修订版本数。"
             ),
         ));
     }

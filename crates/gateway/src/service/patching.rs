@@ -66,7 +66,7 @@ impl Service {
             };
             match self.begin_patch(instance, &patch, now).await {
                 Ok(()) => under_way += 1,
-                Err(error) => tracing::warn!(instance = %instance.id, %error, "an automatic upgrade cannot begin"),
+                Err(error) => tracing::warn!(instance = %instance.id, %error, "cannot start an automatic upgrade"),
             }
         }
     }
@@ -80,7 +80,7 @@ impl Service {
                 Handler::<CreateEtcdSnapshot>::handle(self, &context, request).await.map(drop)
             }
             Patch::Upgrade(version) => {
-                tracing::info!(instance = instance_id, %version, "the instance is upgraded, since its AutoUpgrade is patch");
+                tracing::info!(instance = instance_id, %version, "upgrading the instance because AutoUpgrade is set to patch");
                 let request = UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string() };
                 Handler::<UpgradeEtcdInstance>::handle(self, &context, request).await.map(drop)
             }

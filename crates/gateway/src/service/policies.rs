@@ -46,8 +46,8 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
             if self.view.policies_of(id).len() >= MOST_POLICIES {
                 return Err(Error::new(
                     Code::OperationDenied,
-                    format!("The instance `{id}` has {MOST_POLICIES} snapshot policies already. Delete one first."),
-                    format!("实例 `{id}` 已有 {MOST_POLICIES} 个快照策略，请先删除一个。"),
+                    format!("The instance `{id}` has reached the limit of {MOST_POLICIES} snapshot policies. Delete one first."),
+                    format!("实例 `{id}` 的快照策略已达 {MOST_POLICIES} 个的上限，请先删除一个。"),
                 ));
             }
             let policy = Policy::new(name.clone(), settings.clone(), context.now);
@@ -224,8 +224,10 @@ fn shown(policy: &Policy) -> EtcdSnapshotPolicy {
 fn exists(id: &InstanceId, name: &str) -> Error {
     Error::new(
         Code::FailedOperationResourceExistAlready,
-        format!("The instance `{id}` has a snapshot policy `{name}` already."),
-        format!("实例 `{id}` 已存在快照策略 `{name}`。"),
+        format!(
+            "The instance `{id}` already has a snapshot policy named `{name}`. Choose another name, or modify the existing policy."
+        ),
+        format!("实例 `{id}` 已存在快照策略 `{name}`。请更换名称，或修改已有策略。"),
     )
 }
 

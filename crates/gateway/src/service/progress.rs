@@ -28,8 +28,8 @@ impl Handler<DescribeEtcdCreatingProgress> for Service {
             let id = &instance.id;
             Error::new(
                 Code::ResourceNotFound,
-                format!("There is no record of the creation of the instance `{id}` any more."),
-                format!("实例 `{id}` 的创建记录已不存在。"),
+                format!("The creation task of the instance `{id}` is no longer stored. Call DescribeEtcdInstances for the instance's current state."),
+                format!("实例 `{id}` 的创建任务记录已不存在。可通过 DescribeEtcdInstances 查看实例的当前状态。"),
             )
         })?;
         Ok(DescribeEtcdCreatingProgressResponse {

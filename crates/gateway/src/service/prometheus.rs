@@ -76,7 +76,7 @@ impl Handler<DescribeEtcdPrometheusAccess> for Service {
         let status = self.view.prometheus_status(&record.id);
         let address = status.as_ref().and_then(|status| status.address);
         let secrets = records::prometheus_secrets(self.store.as_ref(), &self.sealer, &record.id).await;
-        let secrets = secrets.map_err(|error| store_error("read the secrets of a Prometheus", &error))?;
+        let secrets = secrets.map_err(|error| store_error("read the secrets of a Prometheus instance", &error))?;
         let (Some(address), Some(secrets)) = (address, secrets) else {
             return Err(Error::new(
                 Code::ResourceUnavailable,
@@ -130,7 +130,7 @@ impl Service {
         }
         records::get::<Prometheus>(self.store.as_ref(), &records::prometheus_key(&parsed))
             .await
-            .map_err(|error| store_error("read a Prometheus", &error))?
+            .map_err(|error| store_error("read a Prometheus instance", &error))?
             .filter(|record| is_callers(context, &record.value))
             .ok_or_else(|| not_found(id))
     }
@@ -192,7 +192,7 @@ fn not_found(id: &str) -> Error {
     let named = PrometheusId::parse(id).map_or_else(String::new, |id| format!(" `{id}`"));
     Error::new(
         Code::ResourceNotFound,
-        format!("The Prometheus instance{named} does not exist; DescribeEtcdPrometheus lists those there are."),
+        format!("The Prometheus instance{named} does not exist. List the available ones with DescribeEtcdPrometheus."),
         format!("Prometheus 实例{named} 不存在，可通过 DescribeEtcdPrometheus 查看。"),
     )
 }
@@ -200,8 +200,10 @@ fn not_found(id: &str) -> Error {
 fn runs_elsewhere(id: &PrometheusId) -> Error {
     Error::new(
         Code::UnsupportedOperation,
-        format!("The Prometheus instance `{id}` runs elsewhere and is its operator's: the service's settings name it."),
-        format!("Prometheus 实例 `{id}` 由外部运维，由服务设置指定，不支持该操作。"),
+        format!(
+            "The Prometheus instance `{id}` is external and does not support this action. It is defined in the server settings and is not managed by cetcd."
+        ),
+        format!("Prometheus 实例 `{id}` 是外部实例，不支持该操作。它在服务配置中定义，不由 cetcd 管理。"),
     )
 }
 
@@ -211,7 +213,7 @@ fn in_use(id: &PrometheusId, first: &cetcd_core::InstanceId, watched: usize) -> 
     Error::new(
         Code::OperationDenied,
         format!(
-            "The Prometheus instance `{id}` watches `{first}`{more}. Take it from them first, with ModifyEtcdConfiguration: an empty `ExistedPrometheusInstanceId`, or another one."
+            "The Prometheus instance `{id}` still monitors `{first}`{more}. Detach each instance first: call ModifyEtcdConfiguration with an empty or different `ExistedPrometheusInstanceId`."
         ),
         format!(
             "Prometheus 实例 `{id}` 正在监控 `{first}`{zh}，请先通过 ModifyEtcdConfiguration 解除关联（`ExistedPrometheusInstanceId` 传空或其他实例）。"

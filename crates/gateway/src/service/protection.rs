@@ -25,7 +25,7 @@ impl Handler<EnableEtcdInstanceDeletionProtection> for Service {
                 let id = &instance.id;
                 return Err(Error::new(
                     Code::UnsupportedOperation,
-                    format!("The instance `{id}` is being deleted; it cannot be protected any more."),
+                    format!("Deletion protection cannot be turned on: the instance `{id}` is already being deleted."),
                     format!("实例 `{id}` 正在删除，无法再开启删除保护。"),
                 ));
             }

@@ -76,7 +76,9 @@ impl Service {
         let phase = phase.as_str();
         Err(Error::new(
             Code::OperationDenied,
-            format!("The instance `{id}` is {phase}. It can be upgraded once it is running with every member serving."),
+            format!(
+                "The instance `{id}` is {phase}. It can be upgraded only when it is running and all members are healthy."
+            ),
             format!("实例 `{id}` 当前状态为 {phase}，所有成员正常运行后才能升级。"),
         ))
     }
@@ -85,15 +87,17 @@ impl Service {
 fn refused(refusal: Refusal, from: &EtcdVersion, to: &EtcdVersion) -> Error {
     let (en, zh) = match refusal {
         Refusal::Older => (
-            format!("The instance runs {from}; it cannot go back to {to}."),
+            format!("The instance runs etcd {from} and cannot be downgraded to {to}."),
             format!("实例当前版本为 {from}，不能降级到 {to}。"),
         ),
         Refusal::SkipsMinor => (
-            format!("The instance runs {from}; {to} skips a minor version. Upgrade one minor version at a time."),
+            format!("Upgrading from {from} to {to} skips a minor version. Upgrade one minor version at a time."),
             format!("实例当前版本为 {from}，升级到 {to} 会跨越次版本，请逐个次版本升级。"),
         ),
         Refusal::Needs3526 => (
-            format!("The instance runs {from}; {to} may follow v3.5.26 or later only. Upgrade within 3.5 first."),
+            format!(
+                "The instance runs etcd {from}, but upgrading to {to} requires v3.5.26 or later. Upgrade to the latest 3.5 version first."
+            ),
             format!("实例当前版本为 {from}，升级到 {to} 前请先升级到 v3.5.26 或更高的 3.5 版本。"),
         ),
     };

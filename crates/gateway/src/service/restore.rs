@@ -164,7 +164,7 @@ impl Service {
     ) -> Result<InstanceId, Error> {
         let region = target.region.as_deref().filter(|region| !region.is_empty()).unwrap_or(&context.region);
         if !self.regions.iter().any(|known| known == region) {
-            return Err(Error::wrong_value(region, "NewInstance.Region"));
+            return Err(Error::wrong_value(region, "NewInstance.Region").expected_one_of(self.regions.as_slice()));
         }
         let there = Context { region: region.into(), ..context.clone() };
         there.require(&there.instance("*"))?;
@@ -238,10 +238,10 @@ fn too_small(disk_size: u32, bytes: u64) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The snapshot holds {bytes} bytes, and a database may take half of the storage of {disk_size} GB: give `NewInstance.DiskSize` {least} or more."
+            "A disk of {disk_size} GB is too small for the snapshot, because the database may use only half of the disk. Set `NewInstance.DiskSize` to {least} or more."
         ),
         format!(
-            "快照大小为 {bytes} 字节，而数据库最多占用 {disk_size} GB 存储的一半，请将 `NewInstance.DiskSize` 设为 {least} 或更大。"
+            "{disk_size} GB 的磁盘不足以恢复该快照，因为数据库最多只能占用磁盘的一半。请将 `NewInstance.DiskSize` 设为 {least} 或更大。"
         ),
     )
 }
@@ -250,7 +250,7 @@ fn not_yours(source: &InstanceId, name: &str) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The snapshot `{name}` of `{source}` is shared by another account, which alone restores it in place: name a NewInstance."
+            "The snapshot `{name}` of `{source}` is shared by another account, so you can restore it only to a new instance. Set `NewInstance`."
         ),
         format!("实例 `{source}` 的快照 `{name}` 由其他账号共享，只能恢复到新实例，请填写 NewInstance。"),
     )
@@ -270,7 +270,7 @@ fn restorable(snapshot: &Snapshot) -> Result<&Contents, Error> {
     Err(Error::new(
         Code::OperationDenied,
         format!(
-            "The snapshot `{name}` does not restore: {reason}. Choose another; DescribeEtcdBackups shows which passed a restore test."
+            "The snapshot `{name}` failed its restore test: {reason}. Choose another snapshot. DescribeEtcdBackups shows which ones passed."
         ),
         format!("快照 `{name}` 恢复测试失败：{reason}。请选择其他快照，可通过 DescribeEtcdBackups 查看测试结果。"),
     ))
@@ -285,7 +285,7 @@ fn check_version(contents: &Contents, to: &EtcdVersion) -> Result<(), Error> {
     Err(Error::new(
         Code::OperationDenied,
         format!(
-            "The snapshot was written by etcd {from}; it can be restored with the same minor version or the next, not with {to}."
+            "The snapshot was taken with etcd {from} and cannot be restored with {to}. Use the same minor version or the next one."
         ),
         format!("快照由 etcd {from} 生成，只能以相同或下一个次版本恢复，不能使用 {to}。"),
     ))

@@ -120,10 +120,10 @@ fn unknown(id: &InstanceId, serial: &str) -> Error {
     Error::new(
         Code::ResourceNotFound,
         format!(
-            "No certificate `{serial}` was issued for a program of the instance `{id}`, or it has long ended. DescribeEtcdCertificates lists them."
+            "The instance `{id}` has no client certificate with the serial number `{serial}`. It was never issued, or it expired long ago. List the certificates with DescribeEtcdCertificates."
         ),
         format!(
-            "实例 `{id}` 没有序列号为 `{serial}` 的程序证书，或该证书早已到期。可通过 DescribeEtcdCertificates 查看。"
+            "实例 `{id}` 没有序列号为 `{serial}` 的客户端证书：该证书从未签发，或早已到期。可通过 DescribeEtcdCertificates 查看证书列表。"
         ),
     )
 }
@@ -132,10 +132,10 @@ fn not_refreshed(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "Members of the instance `{id}` still run as an earlier release started them, and cannot refuse a single certificate. They restart in the maintenance window. RotateEtcdCredentials replaces all certificates now."
+            "A single certificate cannot be revoked yet: members of the instance `{id}` were started by an earlier cetcd release and do not check for revocation. Wait until they restart in the maintenance window, or replace all certificates now with RotateEtcdCredentials."
         ),
         format!(
-            "实例 `{id}` 的成员仍以旧版本服务的参数运行，无法单独拒绝某个证书，将在维护时段内重启。如需立即生效，可使用 RotateEtcdCredentials 更换全部证书。"
+            "暂时无法吊销单个证书：实例 `{id}` 的成员由旧版本 cetcd 启动，不检查吊销状态。请等待成员在维护时段内重启，或通过 RotateEtcdCredentials 立即更换全部证书。"
         ),
     )
 }

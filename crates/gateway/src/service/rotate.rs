@@ -44,8 +44,10 @@ fn overlaps(id: &InstanceId, until: &str) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
-            "The credentials of `{id}` from before the last rotation are good until {until}. Wait for it, or end it now with `EndOverlap`."
+            "The previous rotation of `{id}` is still in its overlap period: the old credentials are valid until {until}. Wait until then, or invalidate them now with `EndOverlap`."
         ),
-        format!("实例 `{id}` 上一次轮换之前的凭证在 {until} 之前仍然有效，请等待，或使用 `EndOverlap` 立即结束。"),
+        format!(
+            "实例 `{id}` 的上一次轮换仍处于重叠期：旧凭证在 {until} 之前仍然有效。请等待至该时间，或使用 `EndOverlap` 使其立即失效。"
+        ),
     )
 }

@@ -29,10 +29,10 @@ impl Handler<DescribeRPCMethodList> for Service {
             .and_then(|ordinal| status.as_ref()?.member(ordinal))
             .ok_or_else(|| not_a_member(pod, id.as_str()))?;
         let text = self.members.metrics(&instance, member).await.map_err(|reason| {
-            tracing::warn!(member = pod, reason, "a member's metrics cannot be read");
+            tracing::warn!(member = pod, reason, "cannot read a member's metrics");
             Error::new(
                 Code::ResourceUnavailable,
-                format!("The member `{pod}` does not answer at present. Try again when its status is Running."),
+                format!("The member `{pod}` is not responding. Try again when its status is Running."),
                 format!("成员 `{pod}` 当前没有响应，请在其状态为 Running 时重试。"),
             )
         })?;
@@ -49,8 +49,8 @@ fn not_a_member(pod: &str, id: &str) -> Error {
     let pod: String = pod.chars().take(64).collect();
     Error::new(
         Code::ResourceNotFound,
-        format!("The instance `{id}` has no member `{pod}`. Its members are named `{id}-etcd-` and a number."),
-        format!("实例 `{id}` 没有成员 `{pod}`，成员名为 `{id}-etcd-` 加序号。"),
+        format!("The instance `{id}` has no member `{pod}`. Member names have the form `{id}-etcd-0`."),
+        format!("实例 `{id}` 没有成员 `{pod}`，成员名形如 `{id}-etcd-0`。"),
     )
 }
 

@@ -27,8 +27,8 @@ impl Service {
         if in_pods && wanted.monitor.as_ref().is_some_and(|monitor| monitor.prometheus.is_some()) {
             return Err(Error::new(
                 Code::UnsupportedOperation,
-                "Members on Kubernetes are read by the Prometheus of that cluster: leave `MonitorSettings` out, and set `monitoring.enabled` in the chart.",
-                "Kubernetes 上的成员由该集群的 Prometheus 采集：请去掉 `MonitorSettings`，并在 chart 中设置 `monitoring.enabled`。",
+                "`MonitorSettings` is not supported on Kubernetes, where the cluster's own Prometheus scrapes the members. Remove it, and set `monitoring.enabled` in the Helm chart.",
+                "Kubernetes 上不支持 `MonitorSettings`，成员由该集群自己的 Prometheus 采集。请去掉该参数，并在 Helm chart 中设置 `monitoring.enabled`。",
             ));
         }
         Ok(())

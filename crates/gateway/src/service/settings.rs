@@ -161,7 +161,7 @@ fn window(text: &str) -> Result<Option<OwnWindow>, Error> {
         Error::new(
             Code::InvalidParameterParam,
             format!(
-                "`{text}` is no `MaintenanceWindow`. Write it as `02:00-05:00`, or as `02:00-05:00 Asia/Shanghai`."
+                "`{text}` is not a valid `MaintenanceWindow`. Expected a time range with an optional time zone, such as `02:00-05:00` or `02:00-05:00 Asia/Shanghai`."
             ),
             format!("`MaintenanceWindow` 的值 `{text}` 无效，格式应为 `02:00-05:00` 或 `02:00-05:00 Asia/Shanghai`。"),
         )
@@ -172,10 +172,10 @@ fn too_short(least: u64) -> Error {
     Error::new(
         Code::InvalidParameterParam,
         format!(
-            "`ElectionTimeout` has to be at least five times `HeartbeatInterval`: {least} ms here. Give both, or a shorter interval."
+            "`ElectionTimeout` must be at least {least} ms, which is five times `HeartbeatInterval`. Raise the timeout in the same request, or use a shorter interval."
         ),
         format!(
-            "`ElectionTimeout` 不得小于 `HeartbeatInterval` 的 5 倍，此处至少为 {least} 毫秒。请同时传入两者，或缩短心跳间隔。"
+            "`ElectionTimeout` 至少应为 {least} 毫秒，即 `HeartbeatInterval` 的 5 倍。请在同一请求中调大选举超时，或缩短心跳间隔。"
         ),
     )
 }
@@ -183,7 +183,7 @@ fn too_short(least: u64) -> Error {
 fn shrinks(present: u32) -> Error {
     Error::new(
         Code::OperationDenied,
-        format!("The storage of an instance does not shrink: `DiskSize` is {present} GB now."),
-        format!("实例存储只能扩容，当前 `DiskSize` 为 {present} GB。"),
+        format!("The disk of an instance cannot shrink. `DiskSize` must be at least the current {present} GB."),
+        format!("实例的磁盘不能缩容，`DiskSize` 不得小于当前的 {present} GB。"),
     )
 }

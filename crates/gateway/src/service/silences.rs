@@ -56,8 +56,12 @@ impl Handler<CreateEtcdSilence> for Service {
         if alertmanager.silences(id).await.map_err(unavailable)?.len() >= MOST_SILENCES {
             return Err(Error::new(
                 Code::LimitExceeded,
-                format!("The instance `{id}` has {MOST_SILENCES} silences. End one first: `cetcd silence list {id}`."),
-                format!("实例 `{id}` 已有 {MOST_SILENCES} 个静默，请先结束其中一个：`cetcd silence list {id}`。"),
+                format!(
+                    "The instance `{id}` has reached the limit of {MOST_SILENCES} silences. Remove one first. List them with `cetcd silence list {id}`."
+                ),
+                format!(
+                    "实例 `{id}` 的静默已达 {MOST_SILENCES} 个的上限，请先移除一个。可用 `cetcd silence list {id}` 查看。"
+                ),
             ));
         }
         if dry_run::is_under_way() {
@@ -82,7 +86,9 @@ impl Handler<DeleteEtcdSilence> for Service {
         if !alertmanager.silences(id).await.map_err(unavailable)?.iter().any(|(own, _)| own == silence) {
             return Err(Error::new(
                 Code::ResourceNotFound,
-                format!("The instance `{id}` has no silence `{silence}`. `cetcd silence list {id}` lists them."),
+                format!(
+                    "The instance `{id}` has no silence `{silence}`. List its silences with `cetcd silence list {id}`."
+                ),
                 format!("实例 `{id}` 没有静默 `{silence}`，可用 `cetcd silence list {id}` 查看。"),
             ));
         }
@@ -98,7 +104,7 @@ impl Service {
         self.alertmanager.as_ref().ok_or_else(|| {
             Error::new(
                 Code::UnsupportedOperation,
-                "Silences need an Alertmanager, and this service has none. Its setting `alerts.alertmanager` names one.",
+                "Silences require an Alertmanager, and none is configured. Set `alerts.alertmanager` in the server settings.",
                 "静默需要 Alertmanager，但本服务尚未配置。请在设置 `alerts.alertmanager` 中指定。",
             )
         })
@@ -110,7 +116,7 @@ fn condition(name: &str) -> Result<ConditionKind, Error> {
     known.ok_or_else(|| {
         invalid(
             "Condition",
-            "it has to be a condition's name, such as MembersHealthy",
+            "must be the name of a condition, such as MembersHealthy",
             "应为状况的名称，如 MembersHealthy",
         )
     })
@@ -118,10 +124,10 @@ fn condition(name: &str) -> Result<ConditionKind, Error> {
 
 /// The cause names hosts of the operator, so only the log has it.
 fn unavailable(error: PostError) -> Error {
-    tracing::warn!(%error, "the Alertmanager cannot be asked");
+    tracing::warn!(%error, "a request to Alertmanager failed");
     Error::new(
         Code::ResourceUnavailable,
-        "The Alertmanager cannot be asked at present. The service's own log says why.",
-        "当前无法访问 Alertmanager，原因见服务自身的日志。",
+        "The request to Alertmanager failed. Check the server log for the cause.",
+        "请求 Alertmanager 失败，原因见服务端日志。",
     )
 }

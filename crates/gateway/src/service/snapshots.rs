@@ -245,7 +245,7 @@ pub(super) fn not_taken(snapshot: &Snapshot) -> Error {
     let (name, state) = (&snapshot.name, snapshot.state.as_str());
     Error::new(
         Code::OperationDenied,
-        format!("The snapshot `{name}` is {state}; this takes one that is done."),
+        format!("The snapshot `{name}` is {state}. This action requires a completed snapshot."),
         format!("快照 `{name}` 当前状态为 {state}，只有已完成的快照才能执行该操作。"),
     )
 }
@@ -253,23 +253,25 @@ pub(super) fn not_taken(snapshot: &Snapshot) -> Error {
 fn exists(id: &InstanceId, name: &str) -> Error {
     Error::new(
         Code::FailedOperationResourceExistAlready,
-        format!("The instance `{id}` has a snapshot `{name}` already."),
-        format!("实例 `{id}` 已存在快照 `{name}`。"),
+        format!("The instance `{id}` already has a snapshot named `{name}`. Choose another name."),
+        format!("实例 `{id}` 已存在快照 `{name}`，请更换名称。"),
     )
 }
 
 fn not_made(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
-        format!("The instance `{id}` is still being created; there is nothing to take a snapshot of yet."),
-        format!("实例 `{id}` 正在创建，暂时无法创建快照。"),
+        format!("The instance `{id}` is still being created. Take the snapshot when it is running."),
+        format!("实例 `{id}` 正在创建，请在其运行后再创建快照。"),
     )
 }
 
 fn too_many(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
-        format!("The instance `{id}` has {MOST_SNAPSHOTS} snapshots already. Delete some with DeleteEtcdSnapshot."),
+        format!(
+            "The instance `{id}` has reached the limit of {MOST_SNAPSHOTS} snapshots. Delete some with DeleteEtcdSnapshot."
+        ),
         format!("实例 `{id}` 的快照数已达 {MOST_SNAPSHOTS}，请先通过 DeleteEtcdSnapshot 删除部分快照。"),
     )
 }
@@ -278,7 +280,9 @@ fn in_use(snapshot: &Snapshot) -> Error {
     let name = &snapshot.name;
     Error::new(
         Code::OperationDenied,
-        format!("The snapshot `{name}` is being taken for a change that waits for it."),
-        format!("快照 `{name}` 正在为进行中的变更创建，无法删除。"),
+        format!(
+            "The snapshot `{name}` cannot be deleted yet: it is still being taken, and a change to the instance is waiting for it. Try again when it has finished."
+        ),
+        format!("暂时无法删除快照 `{name}`：该快照仍在创建，且实例的一项变更正在等待它。请在其完成后重试。"),
     )
 }

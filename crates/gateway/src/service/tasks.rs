@@ -77,7 +77,7 @@ impl Service {
 pub(super) fn no_task(id: &str) -> Error {
     Error::new(
         Code::ResourceNotFound,
-        format!("There is no task `{id}` in this region."),
+        format!("The task `{id}` does not exist in this region."),
         format!("此地域没有任务 `{id}`。"),
     )
 }

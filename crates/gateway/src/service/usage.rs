@@ -64,7 +64,7 @@ impl Handler<DescribeEtcdUsage> for Service {
         if !(0..MOST_DAYS).contains(&days) {
             return Err(Error::new(
                 Code::InvalidParameterValue,
-                format!("`To` has to be from 0 to {} days after `From`.", MOST_DAYS - 1),
+                format!("`To` must be 0 to {} days after `From`.", MOST_DAYS - 1),
                 format!("`To` 必须在 `From` 之后 0 至 {} 天内。", MOST_DAYS - 1),
             ));
         }
@@ -137,7 +137,7 @@ fn read(name: &str, date: &str) -> Result<Date, Error> {
     date.parse().map_err(|_| {
         Error::new(
             Code::InvalidParameterValue,
-            format!("`{name}` has to be a date such as 2026-12-24."),
+            format!("`{name}` must be a date such as 2026-12-24."),
             format!("`{name}` 应为日期，例如 2026-12-24。"),
         )
     })

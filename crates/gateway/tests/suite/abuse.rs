@@ -17,7 +17,7 @@ async fn an_exact_repetition_of_a_v1_change_is_refused() {
         rig.send(request.build()).await.is_ok();
         let answer = rig.send(request.build()).await;
         assert_eq!(answer.code(), "AuthFailure.SignatureFailure");
-        assert!(answer.message().contains("repeats an earlier one"), "{}", answer.message());
+        assert!(answer.message().contains("rejected as a replay"), "{}", answer.message());
         rig.send(request.set("Nonce", "1").build()).await.is_ok();
     }
     assert_eq!(rig.calls(), 6);

@@ -126,12 +126,16 @@ async fn what_does_not_exist_is_named() {
     let store = MemoryStore::default();
     let text = |error: Error| error.to_string();
     for secret_id in ["AKIDnobody", "", "../accounts/1"] {
-        assert!(text(keys::delete_key(&store, secret_id).await.unwrap_err()).contains("there is no key pair"));
-        assert!(text(keys::set_enabled(&store, secret_id, true).await.unwrap_err()).contains("there is no key pair"));
+        let missing = format!("the key pair `{secret_id}` does not exist");
+        assert!(text(keys::delete_key(&store, secret_id).await.unwrap_err()).contains(&missing));
+        assert!(text(keys::set_enabled(&store, secret_id, true).await.unwrap_err()).contains(&missing));
     }
-    assert_eq!(text(users::create_user(&store, "1", "ci", "", NOW).await.unwrap_err()), "there is no account `1`");
+    assert_eq!(
+        text(users::create_user(&store, "1", "ci", "", NOW).await.unwrap_err()),
+        "the account `1` does not exist"
+    );
     let error = keys::create_key(&store, &sealer(), ROOT_ACCOUNT, "2", NOW).await.unwrap_err();
-    assert_eq!(text(error), "there is no user `2` in the account `100000000001`");
+    assert_eq!(text(error), "the user `2` does not exist in the account `100000000001`");
 }
 
 #[tokio::test]

@@ -93,10 +93,10 @@ async fn a_wrong_type_is_named_by_its_path() {
 
 #[tokio::test]
 async fn a_wrong_value_is_named_with_its_parameter() {
-    Rig::new()
-        .send(V3::post(READ, r#"{"Limit":51}"#).build())
-        .await
-        .is("InvalidParameterValue", "The value `51` specified in the parameter `Limit` is not valid.");
+    Rig::new().send(V3::post(READ, r#"{"Limit":51}"#).build()).await.is(
+        "InvalidParameterValue",
+        "The value `51` specified in the parameter `Limit` is not valid. Expected 0 to 50.",
+    );
 }
 
 #[tokio::test]

@@ -118,7 +118,7 @@ fn spare_the_root_user(context: &Context, user: &str) -> Result<(), Error> {
     }
     Err(Error::new(
         Code::OperationDenied,
-        "The root user's key pairs are changed by the root user only.",
+        "Only the root user can change the root user's key pairs.",
         "主账号的密钥只能由主账号自行管理。",
     ))
 }

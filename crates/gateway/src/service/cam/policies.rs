@@ -216,7 +216,9 @@ impl Service {
             (None, Some(name)) => {
                 let all = policies::list(self.records(), &context.account).await.map_err(refusal)?;
                 let found = all.into_iter().find(|policy| policy.name == name);
-                found.map(|policy| policy.id).ok_or_else(|| Error::wrong_value(&name, "PolicyName"))
+                found.map(|policy| policy.id).ok_or_else(|| {
+                    Error::wrong_value(&name, "PolicyName").expected("the name of an existing policy", "已有策略的名称")
+                })
             }
             (None, None) => Err(Error::missing_parameter("PolicyId")),
         }

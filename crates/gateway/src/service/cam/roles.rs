@@ -128,7 +128,10 @@ impl Handler<ListAttachedRolePolicies> for Service {
 /// The role that a request names by its ID or by its name; `parameter` is the one of the ID.
 fn which(parameter: &str, id: Option<String>, name: Option<String>) -> Result<Which, Error> {
     match (id.filter(|id| !id.is_empty()), name.filter(|name| !name.is_empty())) {
-        (Some(id), _) => id.parse().map(Which::Id).map_err(|_| Error::wrong_value(&id, parameter)),
+        (Some(id), _) => id
+            .parse()
+            .map(Which::Id)
+            .map_err(|_| Error::wrong_value(&id, parameter).expected("a numeric role ID", "数字形式的角色 ID")),
         (None, Some(name)) => Ok(Which::Name(name)),
         (None, None) => Err(Error::missing_parameter(parameter)),
     }

@@ -72,7 +72,10 @@ impl Handler<GetFederationToken> for Service {
         require_lasting_key(context)?;
         let seconds = request.duration_seconds.unwrap_or(DURATION);
         if context.access.is_root() && seconds > LONGEST_OF_ROOT {
-            return Err(Error::wrong_value(seconds, "DurationSeconds"));
+            return Err(Error::wrong_value(seconds, "DurationSeconds").expected(
+                format!("at most {LONGEST_OF_ROOT} for the root user"),
+                format!("不大于 {LONGEST_OF_ROOT}（主账号的上限）"),
+            ));
         }
         let policy = Some(document(&context.account, &request.policy)?);
         let (credentials, expires) = self.session(context, request.name, None, policy, seconds);
@@ -89,7 +92,7 @@ impl Handler<AssumeRole> for Service {
     async fn handle(&self, context: &Context, request: AssumeRoleRequest) -> Result<AssumeRoleResponse, Error> {
         require_lasting_key(context)?;
         let arn = &request.role_arn;
-        let (account, which) = named(arn).ok_or_else(|| Error::wrong_value(arn, "RoleArn"))?;
+        let (account, which) = named(arn).ok_or_else(|| malformed_arn(arn))?;
         let found = match roles::get(self.records(), account, &which).await {
             Err(crate::Error::NoSuchRole { .. }) => None,
             found => Some(found.map_err(refusal)?),
@@ -98,7 +101,7 @@ impl Handler<AssumeRole> for Service {
         let role = role.ok_or_else(|| no_such_role(arn))?;
         let seconds = request.duration_seconds.unwrap_or(role.session_seconds);
         if seconds > role.session_seconds {
-            return Err(Error::wrong_value(seconds, "DurationSeconds"));
+            return Err(session_too_long(seconds, role.session_seconds));
         }
         let policy = request.policy.filter(|policy| !policy.is_empty());
         let policy = policy.map(|policy| document(account, &policy)).transpose()?;
@@ -117,7 +120,7 @@ impl Handler<AssumeRoleWithWebIdentity> for Service {
         request: AssumeRoleWithWebIdentityRequest,
     ) -> Result<AssumeRoleWithWebIdentityResponse, Error> {
         let arn = &request.role_arn;
-        let (account, which) = named(arn).ok_or_else(|| Error::wrong_value(arn, "RoleArn"))?;
+        let (account, which) = named(arn).ok_or_else(|| malformed_arn(arn))?;
         let (logins, provider, now) = (Arc::clone(&self.logins), request.provider_id.clone(), context.now);
         let verifying = tokio::task::spawn_blocking(move || logins.verify(&provider, &request.web_identity_token, now));
         let claims = verifying.await.map_err(|_| Error::internal())?.map_err(untrusted)?;
@@ -136,13 +139,13 @@ impl Handler<AssumeRoleWithWebIdentity> for Service {
         let wanted = request.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
         let seconds = wanted.unwrap_or(role.session_seconds);
         if seconds > role.session_seconds {
-            return Err(Error::wrong_value(seconds, "DurationSeconds"));
+            return Err(session_too_long(seconds, role.session_seconds));
         }
         tracing::info!(
             role = arn,
             subject = claims.subject,
             issuer = claims.issuer,
-            "a login elsewhere takes on a role"
+            "assuming a role with an OIDC token"
         );
         let role = Role { account: account.to_owned(), id: role.id };
         let anonymous = Context { secret_id: "".into(), ..context.clone() };
@@ -159,14 +162,15 @@ impl Handler<AssumeRoleWithWebIdentity> for Service {
 fn untrusted(error: cetcd_oidc::Error) -> Error {
     use cetcd_oidc::Error as Failed;
     let (code, zh) = match &error {
-        Failed::UnknownProvider(name) => {
-            (Code::InvalidParameterValue, format!("不存在身份提供商 `{name}`，可用者见服务配置 `identity.providers`"))
-        }
+        Failed::UnknownProvider(name) => (
+            Code::InvalidParameterValue,
+            format!("身份提供商 `{name}` 未配置，请使用服务配置 `identity.providers` 中的名称"),
+        ),
         Failed::Unreachable { url, .. } => {
-            tracing::warn!(%error, "a login elsewhere cannot be verified");
-            (Code::ResourceUnavailable, format!("无法从 {url} 读取身份提供商的密钥，请稍后重试"))
+            tracing::warn!(%error, "cannot verify an OIDC token");
+            (Code::ResourceUnavailable, format!("无法从 {url} 读取身份提供商的配置或密钥，请稍后重试"))
         }
-        Failed::Refused(reason) => (Code::AuthFailureTokenFailure, format!("身份提供商的 token 无效：{reason}")),
+        Failed::Refused(reason) => (Code::AuthFailureTokenFailure, format!("身份提供商的 token 被拒绝：{reason}")),
     };
     let text = error.to_string();
     let mut letters = text.chars();
@@ -174,13 +178,29 @@ fn untrusted(error: cetcd_oidc::Error) -> Error {
     Error::new(code, format!("{first}{}.", letters.as_str()), format!("{zh}。"))
 }
 
+fn malformed_arn(arn: &str) -> Error {
+    Error::wrong_value(arn, "RoleArn").expected(
+        "`qcs::cam::uin/ACCOUNT:roleName/NAME` or `qcs::cam::uin/ACCOUNT:role/ID`",
+        "`qcs::cam::uin/ACCOUNT:roleName/NAME` 或 `qcs::cam::uin/ACCOUNT:role/ID`",
+    )
+}
+
+fn session_too_long(seconds: u64, most: u64) -> Error {
+    Error::wrong_value(seconds, "DurationSeconds").expected(
+        format!("at most {most}, the maximum session duration of the role"),
+        format!("不大于 {most}（该角色的最长会话时长）"),
+    )
+}
+
 fn no_such_role(arn: &str) -> Error {
     Error::new(
         Code::ResourceNotFound,
         format!(
-            "There is no role `{arn}` that trusts the caller. Its account changes that with UpdateAssumeRolePolicy."
+            "The role `{arn}` does not exist, or its trust policy does not allow the caller. The role's account can change the trust policy with UpdateAssumeRolePolicy."
         ),
-        format!("不存在信任当前调用者的角色 `{arn}`，可由其所属账号通过 UpdateAssumeRolePolicy 调整。"),
+        format!(
+            "角色 `{arn}` 不存在，或其信任策略不允许当前调用者。角色所属账号可通过 UpdateAssumeRolePolicy 修改信任策略。"
+        ),
     )
 }
 
@@ -213,8 +233,8 @@ fn require_lasting_key(context: &Context) -> Result<(), Error> {
     }
     Err(Error::new(
         Code::OperationDenied,
-        "A temporary key pair gets no other. Ask with the key pair of a user.",
-        "临时密钥不能再获取临时密钥，请使用用户的长期密钥。",
+        "Temporary credentials cannot be used to request other temporary credentials. Use a long-term key pair.",
+        "不能使用临时密钥获取其他临时密钥，请使用长期密钥。",
     ))
 }
 
@@ -235,12 +255,11 @@ fn document(account: &str, given: &str) -> Result<String, Error> {
     let is_encoded = !given.trim_start().starts_with('{');
     let decoded = if is_encoded { percent_decode_str(given).decode_utf8_lossy() } else { given.into() };
     if decoded.len() > MAX_POLICY_BYTES {
+        let most = MAX_POLICY_BYTES / 1024;
         return Err(Error::new(
             Code::InvalidParameterValue,
-            format!(
-                "The policy of a session has at most {MAX_POLICY_BYTES} bytes. Name fewer actions, or use `*` in them."
-            ),
-            format!("临时密钥的策略最长 {MAX_POLICY_BYTES} 字节，请减少接口数量，或使用 `*` 通配。"),
+            format!("The session policy exceeds the limit of {most} KiB. List fewer actions, or use `*` wildcards."),
+            format!("临时密钥的策略超过 {most} KiB 的上限。请减少接口数量，或使用 `*` 通配。"),
         ));
     }
     let checked = Policy::parse(&decoded).and_then(|policy| policy.check(account));

@@ -11,10 +11,14 @@ use crate::{Access, Context, Handler, service::Service};
 
 impl Handler<TestUserAccess> for Service {
     async fn handle(&self, context: &Context, request: TestUserAccessRequest) -> Result<TestUserAccessResponse, Error> {
-        let action = cetcd_api::find(&request.action_name)
-            .ok_or_else(|| Error::wrong_value(&request.action_name, "ActionName"))?;
+        let action = cetcd_api::find(&request.action_name).ok_or_else(|| {
+            Error::wrong_value(&request.action_name, "ActionName")
+                .expected("an action name, such as DescribeEtcdInstances", "接口名称，如 DescribeEtcdInstances")
+        })?;
         let source_ip = match request.source_ip.as_deref().filter(|ip| !ip.is_empty()) {
-            Some(ip) => ip.parse().map_err(|_| Error::wrong_value(ip, "SourceIp"))?,
+            Some(ip) => ip.parse().map_err(|_| {
+                Error::wrong_value(ip, "SourceIp").expected("an IP address, such as 10.0.0.5", "IP 地址，如 10.0.0.5")
+            })?,
             None => context.source_ip,
         };
         let user = request.target_uin.to_string();

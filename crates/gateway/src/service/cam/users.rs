@@ -47,7 +47,7 @@ impl Handler<DeleteUser> for Service {
             if !keys.is_empty() {
                 return Err(Error::new(
                     Code::ResourceInUse,
-                    format!("The user `{}` has key pairs. Delete them first, or set `Force` to 1.", user.name),
+                    format!("The user `{}` still has key pairs. Delete them first, or set `Force` to 1.", user.name),
                     format!("子用户 `{}` 仍有密钥，请先删除密钥，或将 `Force` 设为 1。", user.name),
                 ));
             }

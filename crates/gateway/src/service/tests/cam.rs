@@ -67,7 +67,7 @@ async fn a_user_may_nothing_then_what_its_policies_allow_then_nothing_again() {
     let no_health = policy(&bench, "no health", document("deny", "cetcd:DescribeEtcdHealth")).await.unwrap();
     assert!(may(&bench, ci.uin, "DescribeEtcdHealth").await.0 && !may(&bench, ci.uin, "ResizeEtcdInstance").await.0);
     attach(&bench, no_health, ci.uin).await;
-    let decided = (false, "statement 1 of the policy `no health` decides".to_owned());
+    let decided = (false, "the request matches statement 1 of the policy `no health`".to_owned());
     assert_eq!(may(&bench, ci.uin, "DescribeEtcdHealth").await, decided);
 
     let request = UpdatePolicyRequest {
@@ -211,7 +211,7 @@ async fn a_role_is_taken_on_by_whom_it_trusts_and_may_do_what_its_policies_say()
     assert_eq!(names(&pair), ["QcloudCetcdReadOnlyAccess"]);
 
     let refused = taken_on(&bench, &other, None).await;
-    assert!(refusal(refused, Code::ResourceNotFound).contains("trusts the caller"));
+    assert!(refusal(refused, Code::ResourceNotFound).contains("trust policy does not allow the caller"));
     let change = UpdateAssumeRolePolicyRequest {
         policy_document: trusting("qcs::cam::uin/100000000002:root"),
         role_name: Some("deployer".to_owned()),
