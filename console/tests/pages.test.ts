@@ -88,7 +88,8 @@ test('the list is narrowed by words, status and VPC together', () => {
 })
 
 test('sizes, intervals and times are told in words', () => {
-  expect([bytes(0), bytes(1023), bytes(1536), bytes(3 * 2 ** 20), bytes(null)]).toEqual(['0 B', '1023 B', '1.5 KiB', '3.0 MiB', '–'])
+  expect([bytes(0), bytes(1023), bytes(1536), bytes(3 * 2 ** 20), bytes(null)]).toEqual(['0 B', '1023 B', '1.5 KiB', '3 MiB', '–'])
+  expect([bytes(1024), bytes(1_048_575), bytes(20 * 2 ** 30)]).toEqual(['1 KiB', '1 MiB', '20 GiB'])
   expect([interval(3600), interval(90), interval(86_400), interval(60)]).toEqual(['1 h', '90 s', '1 d', '1 min'])
   const now = Date.parse('2026-11-23T10:00:00Z')
   expect(ago(new Date(now - 125_000), now, 'en')).toBe('2 minutes ago')

@@ -39,7 +39,7 @@ function instance(number) {
 function summary(number) {
   const { InstanceId } = instance(number);
   const well = { InstanceId, Healthy: true, LastBackupAt: '2026-01-01T00:00:00Z', DatabaseSize: 20480 * number };
-  const trouble = { Severity: 'warning', Trouble: 'a member does not serve', Reason: 'member 2 has ended', NextCommand: `cetcd logs ${InstanceId}` };
+  const trouble = { Severity: 'warning', Trouble: '1 of 3 members is down', Reason: 'member 2 is not running', NextCommand: `cetcd logs ${InstanceId}` };
   return number % 10 ? well : { ...well, ...trouble, Healthy: false };
 }
 
@@ -115,7 +115,7 @@ test('an instance is not shown as healthy once the service stops answering', asy
 test('the first page is small', async () => {
   const page = await visit();
   await signIn(page, '/instances');
-  await page.getByRole('heading', { name: 'No instance in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
   await page.waitForFunction(() => performance.getEntriesByType('resource').some(({ name }) => name.endsWith('schema.json')));
   const bytes = await page.evaluate(() => performance.getEntries().reduce((sum, entry) => sum + (entry.transferSize ?? 0), 0));
   console.log(`first page: ${bytes} bytes`);

@@ -85,7 +85,7 @@ function shell(text, cwd = story.folder) {
 const dialog = () => story.page.getByRole('dialog');
 const members = () => story.page.locator('[data-member]');
 const running = () => story.page.locator('[data-member][data-status=Running]');
-const tab = (name) => story.page.getByRole('navigation', { name: 'Views of the instance' }).getByRole('link', { name });
+const tab = (name) => story.page.getByRole('navigation', { name: 'Instance tabs' }).getByRole('link', { name });
 
 /** Types the name that a dialog asks for, confirms, and waits until the server has accepted it. */
 async function confirmByName(name = NAME) {

@@ -99,7 +99,8 @@ class Night:
         self.ask("pictures", name=self.name)
         print(f"{self.name}: on all {len(seen)} screens after {took:.1f} s")
         for screen, language, text in seen:
-            assert all(word in text for word in words[language]), f"{screen} in {language}: {text}"
+            # The console capitalizes the start of a sentence.
+            assert all(word in text or word[0].upper() + word[1:] in text for word in words[language]), f"{screen} in {language}: {text}"
         assert took <= WITHIN
 
 

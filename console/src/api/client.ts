@@ -144,7 +144,7 @@ export async function callNamed(
   signal?: AbortSignal,
 ): Promise<Record<string, unknown>> {
   const session = currentSession()
-  if (!session) throw new ApiError('AuthFailure.SecretIdNotFound', 'not signed in', '')
+  if (!session) throw new ApiError('AuthFailure.SecretIdNotFound', 'You are not signed in.', '')
   try {
     return await callAs(session, action, request, signal)
   } catch (error) {

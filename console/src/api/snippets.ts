@@ -63,11 +63,11 @@ ${tls ? '\t\tTLS:         tls,\n' : ''}	})
 	if _, err := client.Put(ctx, "hello", "world"); err != nil {
 		panic(err)
 	}
-	answer, err := client.Get(ctx, "hello")
+	response, err := client.Get(ctx, "hello")
 	if err != nil {
 		panic(err)
 	}
-	fmt.Println(string(answer.Kvs[0].Value))
+	fmt.Println(string(response.Kvs[0].Value))
 }
 `
 }
@@ -76,16 +76,16 @@ ${tls ? '\t\tTLS:         tls,\n' : ''}	})
 function python(endpoint: string, tls: boolean): string {
   const url = new URL(endpoint)
   const files = tls ? `,\n    ca_cert="${FILES.ca}", cert_cert="${FILES.cert}", cert_key="${FILES.key}"` : ''
-  const unnamed = tls ? ', with the files that `cetcd credentials issue` gives without --user' : ''
+  const unnamed = tls ? '\n# Use the certificate files from `cetcd credentials issue`, run without --user.' : ''
   return `# pip install etcd3gw
 from etcd3gw.client import Etcd3Client
 
 client = Etcd3Client(
     host="${host(url)}", port=${port(url)}, protocol="${url.protocol.replace(':', '')}"${files},
 )
-# Where authentication is on, sign in first${unnamed}:
-# answer = client.post(client.get_url("auth/authenticate"), json={"name": "root", "password": "..."})
-# client.session.headers["Authorization"] = answer["token"]
+# If authentication is on, uncomment the two lines below to get a token.${unnamed}
+# response = client.post(client.get_url("auth/authenticate"), json={"name": "root", "password": "..."})
+# client.session.headers["Authorization"] = response["token"]
 client.put("hello", "world")
 print(client.get("hello")[0].decode())
 `
@@ -111,8 +111,8 @@ public class Hello {
             .build()) {
             var key = ByteSequence.from("hello", UTF_8);
             client.getKVClient().put(key, ByteSequence.from("world", UTF_8)).get();
-            var answer = client.getKVClient().get(key).get();
-            System.out.println(answer.getKvs().get(0).getValue().toString(UTF_8));
+            var response = client.getKVClient().get(key).get();
+            System.out.println(response.getKvs().get(0).getValue().toString(UTF_8));
         }
     }
 }
@@ -135,8 +135,8 @@ use etcd_client::{${uses}};
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
 ${options}    let mut client = Client::connect(["${endpoint}"], ${tls ? 'Some(options)' : 'None'}).await?;
     client.put("hello", "world", None).await?;
-    let answer = client.get("hello", None).await?;
-    println!("{}", answer.kvs()[0].value_str()?);
+    let response = client.get("hello", None).await?;
+    println!("{}", response.kvs()[0].value_str()?);
     Ok(())
 }
 `

@@ -5,6 +5,7 @@ import type { Etcd, EtcdHealthSummary } from '../api/types'
 import { useT } from '../i18n'
 import { DeleteInstance } from './DeleteInstance'
 import { fleet, grade, GRADES, ORDERS, type Row } from './fleet'
+import { isUnobserved } from './health'
 import { bytes } from './snapshots/backups'
 import { matches, type ListSearch } from './match'
 import { Trouble } from './Trouble'
@@ -216,6 +217,7 @@ function Health({ summary }: { summary: EtcdHealthSummary | undefined }) {
 function MemberCount({ instance }: { instance: Etcd }) {
   const t = useT()
   const members = instance.Members ?? []
+  if (isUnobserved(members)) return <span className="strong">{t('instances.unknown', { size: members.length })}</span>
   const running = members.filter((member) => member.Status === 'Running').length
   return (
     <span className={running === members.length ? '' : 'strong'}>

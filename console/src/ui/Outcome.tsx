@@ -31,6 +31,6 @@ function TaskOutcome({ id, task }: { id: string; task: string }) {
   return trouble ? (
     <Alert theme="warning" role="status" message={t('outcome.waits', { step, reason: trouble.FailedMsg ?? '' })} />
   ) : (
-    <Alert theme="info" role="status" message={t('outcome.process', { step })} />
+    <Alert theme="info" role="status" message={t(step ? 'outcome.process' : 'outcome.started', { step })} />
   )
 }

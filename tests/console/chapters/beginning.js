@@ -29,9 +29,9 @@ chapter('a first visit loads little, shows a form at once, and is refused with a
 chapter('signing in leads to where one wanted to go, and says so where nothing is', async ({ page }) => {
   await page.getByLabel('SecretKey').fill(process.env.TENCENTCLOUD_SECRET_KEY);
   await page.keyboard.press('Enter');
-  await page.getByRole('heading', { name: 'There is no instance etcd-abcd1234 here' }).waitFor();
-  await page.getByRole('link', { name: 'To the instances' }).click();
-  await page.getByRole('heading', { name: 'No instance in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'Instance etcd-abcd1234 not found' }).waitFor();
+  await page.getByRole('link', { name: 'Back to instances' }).click();
+  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
   await isSound(page, 'the empty list');
 });
 
@@ -39,9 +39,9 @@ chapter('the wizard makes a cluster and shows its five steps', async ({ page }) 
   await page.getByRole('link', { name: 'Create instance' }).first().click();
   await page.getByLabel('Name').waitFor();
   await page.getByRole('button', { name: 'Next' }).click();
-  await page.getByText('This is required').waitFor();
+  await page.getByText('This field is required').waitFor();
   await page.getByLabel('Name').fill('x'.repeat(61));
-  await page.getByText('At most 60 characters').waitFor();
+  await page.getByText('Enter at most 60 characters').waitFor();
   await isSound(page, 'the wizard with a mistake');
   await page.getByLabel('Name').fill(NAME);
   await page.getByLabel('Version').selectOption(process.env.CETCD_TEST_ETCD_VERSION);
@@ -51,21 +51,21 @@ chapter('the wizard makes a cluster and shows its five steps', async ({ page }) 
     assert.ok(await page.getByLabel(subnet, { exact: false }).last().isChecked(), subnet);
   }
   await page.getByRole('button', { name: 'Next' }).click();
-  await page.getByLabel('Kept', { exact: true }).fill('1 hour');
-  await page.getByText('A number above 0, or a length of time').waitFor();
-  await page.getByLabel('Kept', { exact: true }).fill('1h');
+  await page.getByLabel('History to keep', { exact: true }).fill('1 hour');
+  await page.getByText('Enter a number above 0, or a duration').waitFor();
+  await page.getByLabel('History to keep', { exact: true }).fill('1h');
   await page.getByLabel('Prometheus', { exact: true }).selectOption('new');
-  await page.getByLabel('Days that it keeps').fill('3651');
-  await page.getByText('A whole number from 1 to 3650').waitFor();
-  assert.equal(await page.getByText('This is required').count(), 0, 'nobody has been asked for a password yet');
+  await page.getByLabel('Metrics retention (days)').fill('3651');
+  await page.getByText('Enter a whole number from 1 to 3650').waitFor();
+  assert.equal(await page.getByText('This field is required').count(), 0, 'nobody has been asked for a password yet');
   await page.getByRole('button', { name: 'Next' }).click();
-  await page.getByText('This is required').waitFor(); // the password
+  await page.getByText('This field is required').waitFor(); // the password
   await isSound(page, 'the wizard with a new Prometheus');
-  await page.getByLabel('Days that it keeps').fill('3');
-  await page.getByLabel("Password of Grafana's user").fill('correct horse');
+  await page.getByLabel('Metrics retention (days)').fill('3');
+  await page.getByLabel('Grafana password').fill('correct horse');
   await page.getByRole('button', { name: 'Next' }).click();
-  await page.getByText('survives the loss of 1').waitFor();
-  await page.getByText('A new one that keeps 3 days').waitFor();
+  await page.getByText('tolerates 1 down').waitFor();
+  await page.getByText('New, with 3-day retention').waitFor();
   assert.ok(!(await page.locator('main').innerHTML()).includes('correct horse'), 'the password is shown');
   await isSound(page, 'the review');
   await page.getByRole('button', { name: 'Create', exact: true }).click();
@@ -90,7 +90,7 @@ chapter('the wizard makes a cluster and shows its five steps', async ({ page }) 
   await page.locator('[data-healthy=true]').waitFor();
   await page.locator('[data-role=Leader]').waitFor();
   await until('two members follow', async () => (await page.locator('[data-role=Voter]').count()) === 2);
-  await page.locator('[data-role=Leader]').getByText('in step').waitFor();
+  await page.locator('[data-role=Leader]').getByText('in sync').waitFor();
   await isSound(page, 'the overview');
   await picture(page, 'created');
 });
@@ -100,14 +100,14 @@ const absent = PROMETHEUS ? undefined : 'the server under test has no prometheus
 chapter('the Prometheus that was made with it reads all of its members', async ({ page }) => {
   await tab('Configuration').click();
   const form = page.getByRole('form', { name: 'Prometheus' });
-  await form.getByText('It reads 3 of 3 members.').waitFor();
-  assert.match(await form.getByLabel('Watched by').inputValue(), /^prom-[a-z0-9]{8}$/);
+  await form.getByText('Prometheus is scraping 3 of 3 members.').waitFor();
+  assert.match(await form.getByLabel('Monitored by').inputValue(), /^prom-[a-z0-9]{8}$/);
   assert.ok(await form.getByRole('button', { name: 'Apply' }).isDisabled(), 'nothing else was chosen');
   await isSound(page, 'the configuration of an instance that is watched');
 }, absent);
 
 chapter('the wizard offers it to the next instance', async ({ page, id }) => {
-  const made = await page.getByRole('form', { name: 'Prometheus' }).getByLabel('Watched by').inputValue();
+  const made = await page.getByRole('form', { name: 'Prometheus' }).getByLabel('Monitored by').inputValue();
   await page.goto(`${ORIGIN}/instances/new`);
   await page.getByLabel('Name').fill('another');
   for (let step = 0; step < 2; step++) await page.getByRole('button', { name: 'Next' }).click();

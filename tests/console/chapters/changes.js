@@ -6,7 +6,7 @@ const { chapter, members, running, tab, until } = require('../story.js');
 
 chapter('a resize is asked for, followed and done', async ({ page }) => {
   await tab('Configuration').click();
-  const form = page.getByRole('form', { name: 'Size' });
+  const form = page.getByRole('form', { name: 'Cluster size' });
   await form.getByLabel('Members').selectOption('5');
   await isSound(page, 'the configuration');
   await picture(page, 'configuration');
@@ -48,5 +48,5 @@ chapter('the audit log says who changed what', async ({ page }) => {
   await isSound(page, 'the audit log');
   await picture(page, 'audit');
   await page.getByRole('searchbox').fill('etcd-00000000');
-  await page.getByRole('heading', { name: 'No change was asked for yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No change requests found' }).waitFor();
 });

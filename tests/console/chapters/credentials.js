@@ -42,22 +42,22 @@ chapter('credentials are replaced through the dialog: first both let a client in
   const former = path.join(folder, 'former');
   fs.mkdirSync(former);
   for (const name of FILES) fs.copyFileSync(path.join(folder, name), path.join(former, name));
-  await page.getByRole('button', { name: 'Replace credentials' }).click();
+  await page.getByRole('button', { name: 'Rotate credentials' }).click();
   assert.ok(await page.getByTestId('confirm').isDisabled(), 'other credentials need the name');
-  await dialog().getByLabel('Overlap (seconds)').fill('3600');
+  await dialog().getByLabel('Overlap period (seconds)').fill('3600');
   await isSound(page, 'the rotation');
   await confirmByName();
   // However quick it was: what came of it stays on the page.
-  await page.getByRole('region', { name: 'Rotation' }).getByRole('status').getByText('Done.').waitFor();
-  await tasksDone('Replace credentials');
+  await page.getByRole('region', { name: 'Credential rotation' }).getByRole('status').getByText('Done.').waitFor();
+  await tasksDone('Rotate credentials');
   await until('the former authority is trusted, too', async () => await download(folder) === 2);
   assert.notEqual(read(folder, 'client.key'), read(former, 'client.key'));
   assert.equal(etcdctl('put rotated yes').trim(), 'OK');
   assert.match(etcdctl('get hello', former), /^hello\nworld\n$/);
 
-  await page.getByRole('button', { name: 'End the overlap now' }).click();
+  await page.getByRole('button', { name: 'Stop accepting old credentials' }).click();
   await confirmByName();
-  await tasksDone('Replace credentials', 2);
+  await tasksDone('Rotate credentials', 2);
   await until('the new authority alone is trusted', async () => await download(folder) === 1);
   assert.match(etcdctl('get rotated'), /^rotated\nyes\n$/);
   assert.throws(() => etcdctl('get hello --dial-timeout=3s --command-timeout=3s', former), 'the former credentials are good for ever');
@@ -66,7 +66,7 @@ chapter('credentials are replaced through the dialog: first both let a client in
 chapter('a user of the cluster gets a role, which says what it may do with which keys', async ({ page }) => {
   await tab('Access').click();
   await page.getByText('Authentication is off').waitFor();
-  const roles = page.getByRole('region', { name: 'Roles of the cluster' });
+  const roles = page.getByRole('region', { name: 'etcd roles' });
   await roles.getByRole('button', { name: 'New role' }).click();
   await dialog().getByLabel('Name').fill('app');
   await dialog().getByLabel('Key or prefix').fill('/app/');
@@ -74,7 +74,7 @@ chapter('a user of the cluster gets a role, which says what it may do with which
   await dialog().getByRole('button', { name: 'New role' }).click();
   await roles.getByText('read and write /app/*').waitFor();
 
-  const users = page.getByRole('region', { name: 'Users of the cluster' });
+  const users = page.getByRole('region', { name: 'etcd users' });
   await users.getByRole('button', { name: 'New user' }).click();
   await dialog().getByLabel('Name').fill('ann');
   await dialog().getByText('app', { exact: true }).click();

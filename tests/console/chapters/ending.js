@@ -18,7 +18,7 @@ chapter('a deletion needs the name, and the cluster is gone', async ({ page, id 
   await picture(page, 'delete');
   await page.getByLabel(`Type ${NAME} to confirm`).fill(NAME);
   await confirm.click();
-  await page.getByRole('heading', { name: 'No instance in this region yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
   assert.equal(memberProcess(`${id}-etcd-0`), undefined);
 });
 

@@ -59,7 +59,7 @@ chapter('by keyboard alone: past the navigation, into the list, through a dialog
   await page.getByRole('link', { name: NAME }).waitFor();
   await picture(page, 'list');
   await page.keyboard.press('Tab');
-  await page.keyboard.press('Enter'); // "Skip to the content"
+  await page.keyboard.press('Enter'); // "Skip to content"
   const remove = page.getByRole('button', { name: `Delete ${NAME}` });
   for (let presses = 0; !(await remove.evaluate((button) => button === document.activeElement)); presses++) {
     assert.ok(presses < 30, 'the button is not reached');

@@ -40,7 +40,7 @@ chapter('the charts move by what is written', async ({ page, etcdctl }) => {
   await until('the new keys are in the chart', async () => Number(await shownNumber('Keys')) >= KEYS);
   assert.equal(await page.locator('.chart').count(), 15);
   // A chart is a picture: what it says is said in words, too.
-  assert.match(await page.locator('[data-metric=Keys] [role=img]').getAttribute('aria-label'), /^Keys, now: .*-etcd-0 \d+/);
+  assert.match(await page.locator('[data-metric=Keys] [role=img]').getAttribute('aria-label'), /^Keys, latest values: .*-etcd-0 \d+/);
   await isSound(page, 'the charts');
   await picture(page, 'metrics', { fullPage: true });
   await page.getByRole('button', { name: '2 hours' }).click();
@@ -56,9 +56,9 @@ chapter('keys are found by their prefix, and a value is shown as what it is', as
   await page.locator('[data-key="orders/19"]').waitFor();
   await page.locator('[data-key="orders/2"]').waitFor({ state: 'detached' });
   await page.locator('[data-key="orders/1"]').click();
-  await page.getByTestId('kind').getByText('A JSON value, 12 B').waitFor();
+  await page.getByTestId('kind').getByText('JSON value, 12 B').waitFor();
   await page.getByText('"number": 1').waitFor();
-  await page.getByRole('tab', { name: 'Bytes' }).click();
+  await page.getByRole('tab', { name: 'Hex' }).click();
   await page.getByText('|{"number":1}|').waitFor();
   await isSound(page, 'keys');
   await picture(page, 'keys');
@@ -83,19 +83,19 @@ chapter('a key is made, edited and deleted, and a newer write is not lost', asyn
   await save('stale');
   await dialog().getByText('modified after you read it').waitFor();
   await dialog().getByRole('button', { name: 'Cancel' }).click();
-  await page.getByRole('button', { name: 'Read again' }).click();
+  await page.getByRole('button', { name: 'Refresh' }).click();
   await page.getByText('newer', { exact: true }).waitFor();
-  await page.getByRole('button', { name: 'Delete the key' }).click();
+  await page.getByRole('button', { name: 'Delete key' }).click();
   await page.getByTestId('confirm').click();
-  await page.getByText('This key is not there any more').waitFor();
+  await page.getByText('This key no longer exists').waitFor();
 });
 
 chapter('a lease is shown with its keys, and revoked', async ({ page, etcdctl }) => {
   const lease = etcdctl('lease grant 600').split(' ')[1].replace(/^0+/, '');
   etcdctl(`put lock held --lease ${lease}`);
-  await page.getByRole('button', { name: 'Read again' }).click();
+  await page.getByRole('button', { name: 'Refresh' }).click();
   await page.getByRole('row', { name: 'lock' }).getByRole('button', { name: 'Revoke' }).click();
   await confirmByName(lease);
-  await page.getByText('No client holds a lease.').waitFor();
+  await page.getByText('No active leases.').waitFor();
   assert.equal(etcdctl('get lock'), '');
 });

@@ -29,14 +29,14 @@ chapter('settings show what is in force, and leadership is transferred', async (
 });
 
 chapter('a pause is shown with its note until it is ended', async ({ page }) => {
-  const form = page.getByRole('form', { name: 'Pause' });
+  const form = page.getByRole('form', { name: 'Pause automatic repair' });
   await form.getByRole('textbox').fill('a new disk');
-  await form.getByRole('button', { name: 'Pause' }).click();
+  await form.getByRole('button', { name: 'Pause automatic repair' }).click();
   await form.getByRole('status').getByText('a new disk').waitFor();
   await page.locator('[data-trouble] strong').getByText(/paused/).waitFor();
   await picture(page, 'paused', { fullPage: true });
-  await form.getByRole('button', { name: 'Resume' }).click();
-  await form.getByRole('button', { name: 'Pause' }).waitFor();
+  await form.getByRole('button', { name: 'Resume automatic repair' }).click();
+  await form.getByRole('button', { name: 'Pause automatic repair' }).waitFor();
 });
 
 chapter('alerts are silenced in the Alertmanager, and the silence is ended', async ({ page }) => {
@@ -51,8 +51,8 @@ chapter('alerts are silenced in the Alertmanager, and the silence is ended', asy
   await silences.getByText('a new switch').waitFor();
   assert.deepEqual(await states(), ['active']);
   await picture(page, 'silenced');
-  await silences.getByRole('button', { name: 'End now' }).click();
-  await silences.getByText('No alert is silenced.').waitFor();
+  await silences.getByRole('button', { name: 'End silence' }).click();
+  await silences.getByText('No alerts are silenced.').waitFor();
   assert.deepEqual(await states(), ['expired']);
 });
 

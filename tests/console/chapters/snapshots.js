@@ -12,7 +12,7 @@ chapter('a snapshot is taken, and passes its restore test', async ({ page }) => 
   await page.getByRole('button', { name: 'Take snapshot' }).click();
   await dialog().getByLabel('Snapshot').fill('');
   await dialog().getByRole('button', { name: 'Take snapshot' }).click();
-  await dialog().getByText('This is required').waitFor();
+  await dialog().getByText('This field is required').waitFor();
   await dialog().getByLabel('Snapshot').fill('before-the-change');
   await isSound(page, 'the dialog of a snapshot');
   await dialog().getByRole('button', { name: 'Take snapshot' }).click();
@@ -33,7 +33,7 @@ chapter('a snapshot is shared with other accounts, and with none again', async (
   const row = snapshot('before-the-change');
   await row.getByRole('button', { name: 'Share' }).click();
   await dialog().getByLabel('Accounts').fill('1'.repeat(65));
-  await dialog().getByText('At most 64 characters').waitFor();
+  await dialog().getByText('Enter at most 64 characters').waitFor();
   await dialog().getByLabel('Accounts').fill('100000000002, 100000000003');
   await isSound(page, 'the dialog of sharing');
   await picture(page, 'share');
@@ -44,24 +44,24 @@ chapter('a snapshot is shared with other accounts, and with none again', async (
   assert.equal(await dialog().getByLabel('Accounts').inputValue(), '100000000002, 100000000003');
   await dialog().getByLabel('Accounts').fill('');
   await dialog().getByRole('button', { name: 'Apply' }).click();
-  await page.getByRole('definition').getByText('No other account').waitFor();
+  await page.getByRole('definition').getByText('No other accounts').waitFor();
 });
 
 chapter('policies are made, changed and deleted', async ({ page }) => {
   await page.getByRole('button', { name: 'Create policy' }).click();
   await dialog().getByLabel('Policy').fill('nightly');
-  await dialog().getByLabel('Backup every (seconds)').fill('86400');
-  await dialog().getByLabel('Backups kept').fill('7');
+  await dialog().getByLabel('Snapshot interval (seconds)').fill('86400');
+  await dialog().getByLabel('Snapshots to keep').fill('7');
   await dialog().getByRole('button', { name: 'Create policy' }).click();
   const row = page.locator('[data-policy=nightly]');
-  await row.getByText('newest 7').waitFor();
-  await row.getByRole('button', { name: 'Change' }).click();
-  await dialog().getByLabel('Backups kept').fill('9');
+  await row.getByText('Latest 7').waitFor();
+  await row.getByRole('button', { name: 'Edit' }).click();
+  await dialog().getByLabel('Snapshots to keep').fill('9');
   await dialog().getByRole('button', { name: 'Apply' }).click();
-  await row.getByText('newest 9').waitFor();
+  await row.getByText('Latest 9').waitFor();
   await row.getByRole('button', { name: 'Retention' }).click();
-  await dialog().getByLabel('Days').fill('7');
-  await dialog().getByLabel('Weeks').fill('4');
+  await dialog().getByLabel('Daily snapshots').fill('7');
+  await dialog().getByLabel('Weekly snapshots').fill('4');
   await isSound(page, 'the retention');
   await dialog().getByRole('button', { name: 'Apply' }).click();
   await row.getByText('7 daily · 4 weekly').waitFor();

@@ -11,7 +11,7 @@ chapter('a user is made with a key pair, gets a policy by its group, and the tes
   await dialog().getByLabel('Name').fill('night');
   await isSound(page, 'the dialog for a new user');
   await dialog().getByRole('button', { name: 'Create user' }).click();
-  await page.getByText('it is not shown again').waitFor();
+  await page.getByText('It will not be shown again').waitFor();
   await page.locator('[data-name=night] .disclose').click();
   await page.getByText('No policies').waitFor();
   await isSound(page, 'users');
@@ -28,9 +28,9 @@ chapter('a user is made with a key pair, gets a policy by its group, and the tes
   await isSound(page, 'groups');
   await picture(page, 'users');
 
-  await page.getByRole('tab', { name: 'Test' }).click();
+  await page.getByRole('tab', { name: 'Test permissions' }).click();
   const said = page.getByRole('status');
-  await page.getByLabel('ID of the instance').fill(id);
+  await page.getByLabel('Instance ID').fill(id);
   await page.getByLabel('Action').selectOption('ResizeEtcdInstance');
   await page.getByRole('button', { name: 'Test', exact: true }).click();
   assert.match(await said.innerText(), /^Allowed: .*QcloudCetcdOperatorAccess/);
@@ -46,5 +46,5 @@ chapter('a user is made with a key pair, gets a policy by its group, and the tes
   await page.getByRole('tab', { name: 'Users' }).click();
   await page.locator('[data-name=night]').getByRole('button', { name: 'Delete' }).click();
   await confirmByName('night');
-  await page.getByRole('heading', { name: 'There are no users yet' }).waitFor();
+  await page.getByRole('heading', { name: 'No users yet' }).waitFor();
 });

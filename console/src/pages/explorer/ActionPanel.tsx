@@ -33,7 +33,7 @@ interface Outcome {
 function parse(text: string): { value?: Record<string, unknown>; error?: string } {
   try {
     const value: unknown = JSON.parse(text || '{}')
-    if (typeof value !== 'object' || value === null || Array.isArray(value)) return { error: 'not an object' }
+    if (typeof value !== 'object' || value === null || Array.isArray(value)) return { error: '{ "Field": … }' }
     return { value: value as Record<string, unknown> }
   } catch (error) {
     return { error: (error as Error).message }

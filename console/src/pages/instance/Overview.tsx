@@ -3,8 +3,10 @@ import { useHasAction } from '../../api/schema'
 import type { Etcd, EtcdActivity, EtcdCondition } from '../../api/types'
 import { useT } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
+import { Alert } from '../../ui/Notice'
 import { Failure, Waiting } from '../../ui/States'
 import { Time } from '../../ui/Time'
+import { problemTitle, reasonLines } from '../health'
 import { Steps } from '../Steps'
 import { ChiefCharts } from './ChiefCharts'
 import { useShownInstance } from './context'
@@ -90,6 +92,9 @@ function Health({ id }: { id: string }) {
       {health.isPending && <Waiting />}
       {health.error && <Failure error={health.error} retry={() => void health.refetch()} />}
       {current && conditions.length === 0 && <p className="quiet">{t('health.unknown')}</p>}
+      {current?.StaleSince && (
+        <Alert theme="warning" message={t('health.stale', { time: new Date(current.StaleSince).toLocaleString(t.language) })} />
+      )}
       {current?.Activity && <Activity activity={current.Activity} />}
       <ul className="conditions" aria-live="polite">
         {bad.map((condition) => (
@@ -110,7 +115,7 @@ function Health({ id }: { id: string }) {
           </ul>
         </details>
       )}
-      {recoverable && bad.some((condition) => condition.Type === 'Quorum') && <Recover id={id} />}
+      {recoverable && !current?.DataLost && bad.some((condition) => condition.Type === 'Quorum') && <Recover id={id} />}
     </section>
   )
 }
@@ -134,18 +139,21 @@ function Activity({ activity }: { activity: EtcdActivity }) {
 
 function ConditionRow({ condition }: { condition: EtcdCondition }) {
   const t = useT()
+  const members = useShownInstance().Members ?? []
+  const title = condition.Holds ? t.word('condition', condition.Type) : problemTitle(t, condition.Type, members)
+  const reason = reasonLines(condition.Reason, title)
   return (
     <li className={condition.Holds ? 'condition' : 'condition condition-bad'} data-condition={condition.Type}>
       <div className="inline">
         <span className={`status status-${condition.Holds ? 'good' : 'bad'}`}>
-          {t.word('condition', condition.Type)}
-          <span className={condition.Holds ? 'hidden' : ''}>{t(condition.Holds ? 'health.holds' : 'health.fails')}</span>
+          {title}
+          {condition.Holds && <span className="hidden"> {t('health.holds')}</span>}
         </span>
         <span className="quiet small">
           <Time at={condition.Since} />
         </span>
       </div>
-      {condition.Reason && <div className="small">{condition.Reason}</div>}
+      {reason && <div className="cause small">{reason}</div>}
       {condition.Advice && (
         <div className="small advice">
           <strong>{t('health.advice')}</strong> {condition.Advice}

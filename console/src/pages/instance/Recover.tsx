@@ -9,6 +9,7 @@ import { Failure, Waiting } from '../../ui/States'
 import { Table } from '../../ui/Table'
 import { Button } from '../../ui/td'
 import { Time } from '../../ui/Time'
+import { reasonLines } from '../health'
 import { useShownInstance } from './context'
 
 export function Recover({ id }: { id: string }) {
@@ -31,6 +32,7 @@ function Dialog({ id, onClose }: { id: string; onClose: () => void }) {
   const change = useChange()
   const report = useRead('RecoverEtcdInstance', { InstanceId: id, DryRun: true }, { interval: 3000 })
   const survivors = report.data?.Survivors ?? []
+  const kept = survivors.find((survivor) => survivor.Chosen)
   return (
     <Confirm
       title={t('recover.title', { name })}
@@ -44,7 +46,13 @@ function Dialog({ id, onClose }: { id: string; onClose: () => void }) {
       <Alert theme="warning" message={t('recover.lost')} />
       {report.isPending && <Waiting />}
       {report.error && !report.data && <Failure error={report.error} />}
-      {report.data && <p>{report.data.Reason}</p>}
+      {kept && (
+        <>
+          <p className="strong">{t('recover.kept', { member: kept.Member })}</p>
+          <p>{t('recover.others')}</p>
+        </>
+      )}
+      {report.data && <p className="pre small">{reasonLines(report.data.Reason)}</p>}
       {survivors.length > 0 && (
         <Table
           rows={survivors}
@@ -56,7 +64,7 @@ function Dialog({ id, onClose }: { id: string; onClose: () => void }) {
               cell: (survivor) => (
                 <>
                   {survivor.Member}
-                  {survivor.Chosen && <div>{t('recover.chosen')}</div>}
+                  <div>{t(survivor.Chosen ? 'recover.chosen' : 'recover.replaced')}</div>
                 </>
               ),
             },

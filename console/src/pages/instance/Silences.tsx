@@ -13,6 +13,7 @@ import { Failure } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { Time } from '../../ui/Time'
 import { given, useForm } from '../../ui/useForm'
+import { problemTitle } from '../health'
 
 const HOURS = [1, 2, 8, 24, 72]
 
@@ -35,7 +36,7 @@ export function Silences({ id }: { id: string }) {
       {silences.map(({ SilenceId, Condition, EndsAt, Note }) => (
         <div key={SilenceId}>
           <div className="inline">
-            <strong>{Condition ? t.word('condition', Condition) : t('silences.all')}</strong>
+            <strong>{Condition ? problemTitle(t, Condition) : t('silences.all')}</strong>
             <Button size="small" variant="text" theme="primary" onClick={() => end.mutate(SilenceId)}>
               {t('silences.end')}
             </Button>
@@ -61,7 +62,7 @@ function NewSilence({ id, onClose }: { id: string; onClose: () => void }) {
   const [condition, setCondition] = useState('')
   const [hours, setHours] = useState('2')
   const [note, setNote] = useState('')
-  const conditions = (useHealth(id).data?.Conditions ?? []).map(({ Type }) => ({ value: Type, label: t.word('condition', Type) }))
+  const conditions = (useHealth(id).data?.Conditions ?? []).map(({ Type }) => ({ value: Type, label: problemTitle(t, Type) }))
   const form = useForm('CreateEtcdSilence', { InstanceId: id, Seconds: Number(hours) * 3600, ...given({ Note: note, Condition: condition }) })
   return (
     <FormDialog title={t('silences.add')} form={form} submit={t('silences.add')} onClose={onClose}>

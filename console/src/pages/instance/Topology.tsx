@@ -5,6 +5,7 @@ import { useHasAction } from '../../api/schema'
 import type { Etcd, EtcdMember, EtcdMemberState } from '../../api/types'
 import { useT } from '../../i18n'
 import { Status } from '../../ui/Status'
+import { isUnobserved } from '../health'
 import { bytes } from '../snapshots/backups'
 import { byZone, quorum, role } from './quorum'
 
@@ -30,7 +31,9 @@ export function Topology({ instance }: { instance: Etcd }) {
   return (
     <>
       <p className="quiet">
-        {t(spare < 0 ? 'topology.noQuorum' : 'topology.quorum', { voters, quorum: quorum(voters), running, spare })}
+        {isUnobserved(members)
+          ? t('topology.unknown')
+          : t(spare < 0 ? 'topology.noQuorum' : 'topology.quorum', { voters, quorum: quorum(voters), running, spare })}
       </p>
       <div className="zones">
         {byZone(members).map(([zone, inZone]) => (

@@ -90,12 +90,15 @@ export function digest(snapshots: Snapshot[]): Digest {
   return { ...(newest ? { newest } : {}), ...(proved ? { proved } : {}), stored }
 }
 
-const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
+const UNITS = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB']
 
+/** A size in binary units with at most one decimal, as the server writes it: `512 B`, `1.5 MiB`, `20 GiB`. */
 export function bytes(size: number | null | undefined): string {
   if (size === null || size === undefined) return '–'
-  const power = size < 1024 ? 0 : Math.min(UNITS.length - 1, Math.floor(Math.log2(size) / 10))
-  return `${(size / 1024 ** power).toFixed(power === 0 ? 0 : 1)} ${UNITS[power]}`
+  const rounded = (power: number) => (power === 0 ? Math.round(size) : Math.round((size / 1024 ** power) * 10) / 10)
+  let power = 0
+  while (power < UNITS.length - 1 && rounded(power) >= 1024) power++
+  return `${rounded(power)} ${UNITS[power]}`
 }
 
 /** Seconds in words that fit the interval: `1 h`, `90 s`. */

@@ -1,0 +1,30 @@
+// How problems are worded on the page. The titles match those of the CLI and the server.
+
+import type { EtcdMember } from '../api/types'
+import type { Translate } from '../i18n'
+
+/** States the problem of a failing condition. `members` are those of its instance. */
+export function problemTitle(t: Translate, type: string, members: EtcdMember[] = []): string {
+  const all = members.length
+  const down = members.filter(({ Status }) => Status === 'Stopped' || Status === 'Unhealthy').length
+  if (type === 'MembersHealthy' && down > 1) return t('problem.members', { down, all })
+  if (type === 'MembersHealthy' && down === 1) return t(all === 1 ? 'problem.onlyMember' : 'problem.oneMember', { all })
+  const title = t.word('problem', type)
+  return title === type ? t('problem.other', { type }) : title
+}
+
+/** Returns a text from the server as the start of a sentence. The names etcd and cetcd stay in lower case. */
+export function capitalized(text: string): string {
+  return /^c?etcd/.test(text) ? text : text.charAt(0).toUpperCase() + text.slice(1)
+}
+
+/** Puts each sentence of a reason on its own line, and leaves out a sentence that only repeats `title`. */
+export function reasonLines(reason: string, title = ''): string {
+  const sentences = capitalized(reason).split(/(?<=\.) (?=[A-Z])|(?<=。)/)
+  return sentences.filter((sentence) => sentence.replace(/[.。]$/, '') !== title).join('\n')
+}
+
+/** Whether the members' statuses are too old to count. The server then reports running members as `Unknown`. */
+export function isUnobserved(members: EtcdMember[]): boolean {
+  return members.some(({ Status }) => Status === 'Unknown')
+}

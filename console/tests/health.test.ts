@@ -1,0 +1,61 @@
+import { readFileSync } from 'node:fs'
+import { describe, expect, test } from 'vitest'
+import { translate, translateWord, type Language, type Translate } from '../src/i18n'
+import { capitalized, isUnobserved, problemTitle, reasonLines } from '../src/pages/health'
+
+const translator = (language: Language) =>
+  Object.assign((...[key, values]: Parameters<Translate>) => translate(language, key, values), {
+    word: (prefix: string, word: string) => translateWord(language, prefix, word),
+    language,
+  })
+const [en, zh] = [translator('en'), translator('zh')]
+const members = (...statuses: string[]) => statuses.map((Status) => ({ Name: '', Zone: '', Version: '', Status }))
+
+test('a problem counts the members that are down', () => {
+  const title = (...statuses: string[]) => problemTitle(en, 'MembersHealthy', members(...statuses))
+  expect(title('Running', 'Stopped', 'Unhealthy')).toBe('2 of 3 members are down')
+  expect(title('Running', 'Stopped', 'Learner')).toBe('1 of 3 members is down')
+  expect(title('Stopped')).toBe('The only member is down')
+  expect(title('Unknown')).toBe('A member is down')
+})
+
+test('a condition from a newer server still gets a title', () =>
+  expect(problemTitle(en, 'Unheard')).toBe('The Unheard check failed'))
+
+test('a reason has one sentence per line and does not repeat its title', () => {
+  expect(reasonLines('etcd v3.5.9 exited. Quorum requires 2 members')).toBe('etcd v3.5.9 exited.\nQuorum requires 2 members')
+  expect(reasonLines('1 of 3 members is down. Member 1 is not running', '1 of 3 members is down')).toBe('Member 1 is not running')
+  expect(reasonLines('无法写入。成员 1 未运行')).toBe('无法写入。\n成员 1 未运行')
+  expect(reasonLines('')).toBe('')
+})
+
+test('members with a stale status are not counted as down', () => {
+  expect(isUnobserved(members('Unknown', 'Stopped'))).toBe(true)
+  expect(isUnobserved(members('Running', 'Stopped'))).toBe(false)
+})
+
+describe('labels match the Rust sources', () => {
+  const found = (file: string, pattern: RegExp) => {
+    const source = readFileSync(new URL(`../../crates/${file}`, import.meta.url), 'utf8')
+    const all = [...source.matchAll(pattern)].map((match) => match.slice(1) as [string, string, string])
+    expect(all.length, file).toBeGreaterThan(20)
+    return all
+  }
+
+  test('for conditions', () => {
+    for (const [kind, english, chinese] of found('core/src/condition/kind.rs', /^ {4}(\w+) \{\n.*\n +trouble: "(.*)" \/ "(.*)",/gm)) {
+      expect([problemTitle(en, kind), problemTitle(zh, kind)]).toEqual([capitalized(english), chinese])
+      expect(zh.word('condition', kind)).not.toBe(kind)
+    }
+  })
+
+  test('for tasks and steps', () => {
+    for (const [name, title] of found('cetcd/src/cli/titles.rs', /"(\w+)" => "(.*)",$/gm))
+      expect([en.word('task', name), en.word('step', name)]).toContain(title)
+  })
+
+  test('for events', () => {
+    for (const [kind] of found('core/src/event.rs', /^ {4}(?!Info,|Warning,|Error,)([A-Z]\w+),$/gm))
+      expect(zh.word('event', kind)).not.toBe(kind)
+  })
+})
