@@ -226,7 +226,7 @@ async fn snapshot_warnings(backups: &StoredBackups, store: &dyn Store) -> Result
         let configured = backups.configured(snapshot.bucket.as_deref()).ok();
         match (snapshot.is_stored(), snapshot.trouble, snapshot.location) {
             (true, Some(trouble), _) => {
-                troubled.push(format!("{} of {}: {}", snapshot.name, snapshot.instance, trouble.reason))
+                troubled.push(format!("{} of {}: {}", snapshot.name, snapshot.instance, trouble.reason));
             }
             (true, None, Some(location)) if Some(&location) != configured.as_ref() => elsewhere.push(location),
             _ => {}

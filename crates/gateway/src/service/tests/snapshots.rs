@@ -128,7 +128,8 @@ async fn a_deletion_is_recorded_and_hides_the_snapshot_at_once() {
     let bench = Bench::new().await;
     let id = made(&bench).await;
     taken(&bench, &id, "s").await;
-    let request = || DeleteEtcdSnapshotRequest { instance_id: id.to_string(), snapshot_name: "s".to_owned() };
+    let request =
+        || DeleteEtcdSnapshotRequest { instance_id: id.to_string(), snapshot_name: "s".to_owned(), record_only: None };
     refusal(bench.ask_as::<DeleteEtcdSnapshot>(&stranger(), request()).await, Code::ResourceNotFound);
     bench.ask::<DeleteEtcdSnapshot>(request()).await.unwrap();
     bench.ask::<DeleteEtcdSnapshot>(request()).await.unwrap();
@@ -149,7 +150,8 @@ async fn backups_of_an_instance_that_is_gone_are_still_their_owners() {
         let request = DescribeEtcdSnapshotsRequest { instance_id: id.to_string() };
         refusal(bench.ask_as::<DescribeEtcdSnapshots>(&other, request).await, Code::ResourceNotFound);
     }
-    let request = DeleteEtcdSnapshotRequest { instance_id: id.to_string(), snapshot_name: "s".to_owned() };
+    let request =
+        DeleteEtcdSnapshotRequest { instance_id: id.to_string(), snapshot_name: "s".to_owned(), record_only: None };
     bench.ask::<DeleteEtcdSnapshot>(request).await.unwrap();
 }
 
