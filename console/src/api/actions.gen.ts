@@ -350,6 +350,7 @@ export interface DeleteEtcdSnapshotPolicyResponse {
 export interface DeleteEtcdSnapshotRequest {
   InstanceId: string
   SnapshotName: string
+  RecordOnly?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -437,6 +438,7 @@ export interface DescribeEtcdBackupsResponse {
   TotalCount: number
   Policies: EtcdBackupPolicy[]
   Restoring?: EtcdRestoreTransfer | null
+  StorageMsg: string
   RequestId: string
 }
 

@@ -122,6 +122,9 @@ export interface EtcdBackup {
   ProvedAt?: string | null
   ProofMillis?: number | null
   ProofMsg: string
+  Location?: string | null
+  StorageMsg: string
+  ProofBlockedMsg: string
 }
 
 export interface EtcdBackupPolicy {
