@@ -3,6 +3,8 @@
 
 #[path = "support/s3.rs"]
 mod s3;
+#[path = "../../etcd/tests/support/skip.rs"]
+mod skip;
 mod support;
 
 use std::sync::Mutex;

@@ -32,12 +32,12 @@ pub struct Server {
 }
 
 impl Server {
-    /// `None`, and a word about it, if MinIO cannot be installed.
+    /// Skips the test and returns `None` if MinIO cannot be installed.
     pub fn start() -> Option<Self> {
         let root = PathBuf::from(env!("CARGO_MANIFEST_DIR")).join("../..");
         let prepared = Command::new(root.join("scripts/test-env")).arg("minio").output().unwrap();
         if prepared.status.code() == Some(3) {
-            eprintln!("skipped: {}", String::from_utf8_lossy(&prepared.stderr));
+            crate::skip::because(&String::from_utf8_lossy(&prepared.stderr));
             return None;
         }
         assert!(prepared.status.success(), "{}", String::from_utf8_lossy(&prepared.stderr));
@@ -61,7 +61,9 @@ impl Server {
             .spawn()
             .unwrap();
         let mut server = Self { child, address, _folder: folder };
+        let started = std::time::Instant::now();
         while !server.is_ready().unwrap_or(false) {
+            assert!(started.elapsed().as_secs() < 120, "MinIO runs but does not become ready");
             if server.child.try_wait().unwrap().is_some() {
                 return None;
             }
@@ -73,7 +75,7 @@ impl Server {
     fn is_ready(&self) -> std::io::Result<bool> {
         let mut connection = std::net::TcpStream::connect(self.address)?;
         connection.set_read_timeout(Some(std::time::Duration::from_secs(5)))?;
-        connection.write_all(b"GET /minio/health/cluster HTTP/1.0\r\n\r\n")?;
+        write!(connection, "GET /minio/health/cluster HTTP/1.1\r\nHost: {}\r\n\r\n", self.address)?;
         let mut status = [0; 12];
         connection.read_exact(&mut status)?;
         Ok(status.ends_with(b"200"))

@@ -75,7 +75,7 @@ async fn a_recovery_is_a_new_generation_and_a_task_and_ends_the_one_that_cannot_
 async fn what_serves_or_has_no_survivor_is_not_recovered() {
     let (bench, id) = without_quorum(Vec::new()).await;
     let text = refusal(bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await, Code::OperationDenied);
-    assert!(text.contains("no member has any data left"), "{text}");
+    assert!(text.contains("No member has any data left"), "{text}");
     bench.set_status(&id, &running(3)).await;
     let text = refusal(bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await, Code::OperationDenied);
     assert!(text.contains("nothing to recover"), "{text}");
