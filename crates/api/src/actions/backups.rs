@@ -72,15 +72,20 @@ action! {
         request: ScanEtcdBackupsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// If true, storage is only listed and nothing is registered. Unlike DryRun, this returns a response.
+            "ListOnly" list_only: Option<bool> => example("false");
         }
         response: ScanEtcdBackupsResponse {
+            /// Name of the newest good snapshot in storage, if it is newer than every good one that was registered before
+            /// this request. Otherwise null.
+            "Newest" newest: Option<String> => example("test");
             /// Names of the snapshots that this request registered.
             "Registered" registered: Vec<String> => example("[\"test\"]");
             /// The error for each bucket that could not be listed. If no bucket can be listed, the request fails.
             "Unreadable" unreadable: Vec<String> => example("[]");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Registered":["test"],"Unreadable":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Newest":"test","Registered":["test"],"Unreadable":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

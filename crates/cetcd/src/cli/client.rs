@@ -115,6 +115,11 @@ impl Client {
         Self { is_confirmed: true.into(), ..self.in_region(&self.region) }
     }
 
+    /// The same client, which sends no `DryRun`. Use it only for requests that change nothing.
+    pub fn without_dry_run(&self) -> Self {
+        Self { is_dry_run: false, names: Mutex::new(self.names().clone()), ..self.in_region(&self.region) }
+    }
+
     /// The same client for another region.
     pub fn in_region(&self, region: &str) -> Self {
         Self {

@@ -77,8 +77,13 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
     let there = there.as_ref().unwrap_or(&here);
     let mut tried = Vec::new();
-    if wanted.latest {
-        scan(&here, id)?;
+    if wanted.latest
+        && let Some(name) = scan(&here, id)?
+    {
+        bail!(
+            "the dry run cannot check this restore: the newest snapshot of {id}, {name}, is in backup storage but is not \
+             registered yet. Without --dry-run, the command registers and restores it"
+        );
     }
     loop {
         let name = wanted.name.clone().map_or_else(|| newest_good(&here, id, &tried), Ok)?;
@@ -126,19 +131,20 @@ fn parameters(wanted: &Restore, id: &str, name: &str) -> Value {
     parameters
 }
 
-/// Registers snapshots that are newer than the service's records, so that the newest one is not overlooked.
-fn scan(client: &Client, id: &str) -> Result<()> {
-    match client.call("ScanEtcdBackups", &json!({ "InstanceId": id })) {
+/// Registers snapshots that are newer than the service's records, so that the newest one is not overlooked. A dry run
+/// registers nothing, and returns the name of such a snapshot instead.
+fn scan(client: &Client, id: &str) -> Result<Option<String>> {
+    let is_dry_run = client.is_dry_run();
+    match client.without_dry_run().call("ScanEtcdBackups", &json!({ "InstanceId": id, "ListOnly": is_dry_run })) {
         Ok(answer) => {
             for reason in items(&answer["Unreadable"]) {
                 inform!("warning: {id} may have newer snapshots in a bucket that cannot be listed: {}", text(reason));
             }
-            Ok(())
+            Ok(answer["Newest"].as_str().filter(|_| is_dry_run).map(str::to_owned))
         }
         Err(error) => match error.downcast_ref() {
-            Some(Error::DryRun) => Ok(()),
             // A deleted instance gets no new snapshots.
-            Some(Error::Refused { code, .. }) if code == "ResourceNotFound" => Ok(()),
+            Some(Error::Refused { code, .. }) if code == "ResourceNotFound" => Ok(None),
             _ => Err(error),
         },
     }

@@ -87,14 +87,20 @@ impl Handler<ScanEtcdBackups> for Service {
         if unreadable.len() == buckets.len() {
             return Err(cannot_list(id, &unreadable.join("; ")));
         }
+        let known_until = recorded.iter().filter(|known| known.is_good()).map(|known| known.taken_at()).max();
+        let is_newer = |one: &&Snapshot| {
+            let is_new = recorded.iter().all(|known| known.name != one.name || supersedes(one, known));
+            is_new && one.is_good() && Some(one.taken_at()) > known_until
+        };
+        let newest = stored.iter().filter(is_newer).max_by_key(|one| one.taken_at()).map(|one| one.name.clone());
         let mut registered = Vec::new();
-        for snapshot in &stored {
+        for snapshot in stored.iter().filter(|_| request.list_only != Some(true)) {
             let is_known = |known: &Snapshot| known.object == snapshot.object && known.state == SnapshotState::Done;
             if !recorded.iter().any(|known| is_known(known)) && self.register(context, &instance, snapshot).await? {
                 registered.push(snapshot.name.clone());
             }
         }
-        Ok(ScanEtcdBackupsResponse { registered, unreadable })
+        Ok(ScanEtcdBackupsResponse { newest, registered, unreadable })
     }
 }
 

@@ -202,7 +202,10 @@ impl Target {
                 Need::Nothing(why) => return Ok((Outcome::Skipped, why.to_owned())),
                 Need::Patience(task) => (task, None),
                 Need::Restore => {
-                    scan(client, id)?;
+                    if let Some(name) = scan(client, id)? {
+                        tried.push(name);
+                        return Ok((Outcome::WouldRestore, "found in backup storage, not registered yet".to_owned()));
+                    }
                     let name = newest_good(client, id, tried)?;
                     tried.push(name.clone());
                     client.call(ACTION, &json!({ "InstanceId": id, "SnapshotName": name }))?;

@@ -175,8 +175,13 @@ async fn a_scan_registers_snapshots_that_are_newer_than_the_store() {
         ..known.clone()
     };
     bench.service.storage = Arc::new(vec![unfinished.clone(), deleting, later("new"), later("s")]);
+    let before = bench.everything().await;
+    let request = ScanEtcdBackupsRequest { instance_id: id.to_string(), list_only: Some(true) };
+    let listed = bench.ask::<ScanEtcdBackups>(request).await.unwrap();
+    assert_eq!((listed.newest.as_deref(), listed.registered.len()), (Some("s"), 0));
+    assert_eq!(bench.everything().await, before);
     let scan = async || {
-        let request = ScanEtcdBackupsRequest { instance_id: id.to_string() };
+        let request = ScanEtcdBackupsRequest { instance_id: id.to_string(), list_only: None };
         bench.ask::<ScanEtcdBackups>(request).await.unwrap().registered
     };
     assert_eq!(scan().await, ["unfinished", "new", "s"]);
