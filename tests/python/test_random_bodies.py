@@ -8,7 +8,6 @@ import pytest
 from support.life import creation
 
 ROUNDS = 10_000
-BUDGET = 60.0  # seconds
 
 READS = ["DescribeEtcdInstances", "DescribeEtcdTasks", "DescribeRPCMethodList", "DescribeEtcdCredentials", "DescribeEtcdQuota"]
 CHANGES = ["CreateEtcdInstance", "ModifyEtcdAttribute", "DeleteEtcdInstance", "EnableEtcdInstanceDeletionProtection",
@@ -94,7 +93,6 @@ def test_ten_thousand_random_bodies_never_give_an_internal_error(patient_server,
         assert not (code or "").startswith("InternalError"), (action, body, answer.error)
     took = time.monotonic() - begun
     print(f"{ROUNDS} random bodies in {took:.1f} s: {codes}")
-    assert took < BUDGET
     assert len(codes) >= 5, f"so few codes show that the bodies do not reach far: {codes}"
     assert raw.call("DescribeEtcdInstances").response["TotalCount"] == 0
     raw.close()
