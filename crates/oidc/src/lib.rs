@@ -176,7 +176,7 @@ impl Providers {
                 }
                 // What was good an hour ago is no worse for the provider being away.
                 Err(error) if found.is_some() => {
-                    tracing::warn!(%error, "cannot refresh the identity provider's keys; using the cached keys")
+                    tracing::warn!(%error, "cannot refresh the identity provider's keys; using the cached keys");
                 }
                 Err(error) => return Err(error),
             }

@@ -111,13 +111,13 @@ def _settings(server):
         for key in re.findall(r"`(\w+)`", said.partition(", expected")[2]):
             below = [*path, key]
             text = expected(below)
-            if "expected a sequence" in text:
+            if text.endswith("expected a list"):
                 items.append(f"{key}=list")
                 below.append("[]")
                 text = expected(below)
             if "unknown field" in text:
                 yield from table(below, text)
-            elif "unknown variant" in text:
+            elif "unknown value" in text:
                 items += [f"{key}={choice}" for choice in re.findall(r"`([\w-]+)`", text.partition(", expected")[2])]
             elif below[-1] != "[]":
                 items.append(key + _setting_type(text))
@@ -128,7 +128,7 @@ def _settings(server):
 
 def _setting_type(refusal):
     """Empty for a setting that accepts several forms."""
-    types = {r"(a nonzero )?[ui](\d+|size)": "=integer", r"f\d+": "=number", "a boolean": "=boolean", "(a|path) string": "=text"}
+    types = {"a whole number.*": "=integer", "a number": "=number", "true or false": "=boolean", "a (string|path)": "=text"}
     return next((name for pattern, name in types.items() if re.search(f"expected {pattern}$", refusal)), "")
 
 

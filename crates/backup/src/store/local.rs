@@ -172,7 +172,7 @@ struct Writer {
 impl ObjectWriter for Writer {
     async fn write(&mut self, bytes: Bytes) -> Result<()> {
         let doing = format!("write {}", self.path.display());
-        let lost = || Error::io(doing.clone())(io::Error::other("an earlier part could not be written"));
+        let lost = || Error::io(doing.clone())(io::Error::other("an earlier part of the upload could not be written"));
         let mut file = self.file.take().ok_or_else(lost)?;
         let (from, length) = (self.written, bytes.len() as u64);
         let write = move || {
@@ -188,8 +188,9 @@ impl ObjectWriter for Writer {
     async fn finish(self: Box<Self>) -> Result<()> {
         let doing = format!("write {}", self.path.display());
         let Self { file, path, .. } = *self;
-        let file =
-            file.ok_or_else(|| Error::io(doing.clone())(io::Error::other("an earlier part could not be written")))?;
+        let file = file.ok_or_else(|| {
+            Error::io(doing.clone())(io::Error::other("an earlier part of the upload could not be written"))
+        })?;
         blocking(doing, move || {
             file.as_file().sync_all()?;
             file.persist(&path).map_err(|error| error.error)?;

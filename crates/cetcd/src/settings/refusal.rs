@@ -1,12 +1,13 @@
 //! Errors for settings of the wrong type, in the terms of TOML instead of Rust.
 
 /// serde's wording and its replacement.
-const FORMS: [(&str, &str); 13] = [
+const FORMS: [(&str, &str); 14] = [
     ("expected u8", "expected a whole number from 0 to 255"),
     ("expected u16", "expected a whole number from 0 to 65535"),
     ("expected u32", "expected a whole number from 0 to 4294967295"),
     ("expected u64", "expected a whole number, 0 or greater"),
     ("expected usize", "expected a whole number, 0 or greater"),
+    ("expected a nonzero u16", "expected a whole number from 1 to 65535"),
     ("expected i64", "expected a whole number"),
     ("expected f64", "expected a number"),
     ("expected a boolean", "expected true or false"),

@@ -259,8 +259,8 @@ impl Recovery {
             ensure!(
                 self.settings.backup.url.is_none()
                     || !fetch::instances_with_backups(self.storage.as_ref(), &sealers).await?.is_empty(),
-                "{location} has no copy of the store and no backup that {} opens. Check the bucket and the prefix in \
-                 `backup.url`. {next}",
+                "nothing to recover was found in {location}: it has neither a copy of the store nor a snapshot that the \
+                 master key {} can decrypt. Check the bucket and the prefix in `backup.url`. {next}",
                 key.display()
             );
         }
