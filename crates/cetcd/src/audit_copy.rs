@@ -6,7 +6,7 @@ use std::{path::PathBuf, time::Duration};
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use cetcd_alert::{Https, Post, Webhook};
-use cetcd_gateway::{
+use cetcd_service::{
     AuditOptions,
     audit::{Pending, pending},
 };

@@ -14,8 +14,8 @@ use std::{
 use anyhow::Context;
 use cetcd_backup::ObjectStore;
 use cetcd_core::Entropy;
-use cetcd_gateway::AuditOptions;
 use cetcd_recovery::{Error, Result, Sealed, StoreCopies, audit::AuditLogs, fence};
+use cetcd_service::AuditOptions;
 use cetcd_store::{
     Selection, Store, generation, guard, records,
     seal::Sealer,

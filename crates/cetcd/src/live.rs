@@ -19,9 +19,9 @@ use cetcd_etcd::{
     operator::EtcdOperator,
     users::{Change, Page, Part, Role, User},
 };
-use cetcd_gateway::service::LiveClusters;
 use cetcd_monitor::{Disk, LiveMembers};
 use cetcd_runtime::process::{Place, measure};
+use cetcd_service::LiveClusters;
 use cetcd_store::records;
 
 /// How long an observation of file systems may take.

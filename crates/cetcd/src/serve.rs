@@ -29,14 +29,14 @@ use cetcd_core::{
     policies::Policies,
 };
 use cetcd_etcd::{client::LiveAdmin, flags, versions::Versions};
-use cetcd_gateway::{
-    Accounts, AuditOptions, EventStreams, Gateway, Replica, RequestStore, SignIn,
-    service::{Limits, LiveClusters, Queues, Service, StoredTargets, Transferred},
-};
+use cetcd_gateway::{EventStreams, Gateway, Replica, SignIn};
 use cetcd_monitor::{LiveMembers, Monitor};
 use cetcd_runtime::{
     Endpoints, Members, Software,
     process::{self, ProcessEndpoints, ProcessMembers},
+};
+use cetcd_service::{
+    Accounts, AuditOptions, Limits, LiveClusters, Queues, RequestStore, Service, StoredTargets, TokioTimer,
 };
 use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
 use prometheus_client::registry::Registry;
@@ -145,9 +145,9 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
-    let streams = EventStreams::new(Arc::clone(&base.view), stop.clone());
     let probe = storage_probe(&base, &backups);
-    let service = service(&base, (members, live), backups, &monitor, &streams, &accounts)?;
+    let service = service(&base, (members, live), backups, &monitor, &accounts)?;
+    let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
     let registry = Arc::new(Mutex::new(registry));
@@ -372,10 +372,9 @@ fn service(
     (members, clusters): (Arc<dyn LiveMembers>, Arc<dyn LiveClusters>),
     backups: Arc<StoredBackups>,
     monitor: &Arc<Monitor>,
-    streams: &Arc<EventStreams>,
     accounts: &Arc<Accounts>,
 ) -> Result<Service> {
-    let (settings, storage) = (&base.settings, Arc::clone(&backups));
+    let settings = &base.settings;
     Ok(Service {
         store: RequestStore::new(Arc::clone(&base.store)),
         view: Arc::clone(&base.view),
@@ -389,21 +388,14 @@ fn service(
         images: settings.kubernetes.images.keys().rev().cloned().collect(),
         members,
         clusters,
-        storage: Arc::new(crate::storage::Listing(Arc::clone(&backups))),
-        transfers: Arc::new(move |what| {
-            let progress = backups.transferred(what)?;
-            Some(Transferred { bytes: progress.done(), expected: progress.total() })
-        }),
-        locate: Arc::new(move |snapshot| {
-            let storage = Arc::clone(&storage);
-            Box::pin(async move { storage.locate_one(&snapshot).await })
-        }),
+        storage: Arc::new(crate::storage::ForHandlers(backups)),
         key_access: settings.console.keys,
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),
         alertmanager: (settings.alerts.alertmanager.clone())
             .map(|url| Alertmanager::new(url, settings.alerts.bearer_token.clone())),
-        streams: Arc::clone(streams),
+        tickets: Arc::default(),
+        timer: Arc::new(TokioTimer),
         limits: Limits {
             instances_per_region: settings.limits.instances_per_region,
             public_ports: settings.internet.range()?.map_or(0, |range| usize::from(range.last - range.first) + 1),

@@ -5,10 +5,14 @@ use std::{path::Path, sync::Arc};
 use anyhow::{Context, Result};
 use cetcd_backup::{Location, ObjectStore, store};
 use cetcd_controller::backups::{Backups, StorageDependencies, StoredBackups};
-use cetcd_core::{InstanceId, backup::Snapshot, clock::SystemClock};
+use cetcd_core::{
+    InstanceId,
+    backup::{Finding, Snapshot},
+    clock::SystemClock,
+};
 use cetcd_etcd::client::LiveAdmin;
-use cetcd_gateway::service::StoredSnapshots;
 use cetcd_recovery::{StoreCopies, fence};
+use cetcd_service::{BackupStorage, Transferred};
 use cetcd_store::{Store, seal::Sealer};
 use secrecy::ExposeSecret;
 
@@ -70,11 +74,19 @@ pub fn backups(
 }
 
 /// Backup storage as the API's handlers read it.
-pub struct Listing(pub Arc<StoredBackups>);
+pub struct ForHandlers(pub Arc<StoredBackups>);
 
 #[async_trait::async_trait]
-impl StoredSnapshots for Listing {
+impl BackupStorage for ForHandlers {
     async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, String> {
         self.0.stored(instance, bucket).await.map_err(|error| error.to_string())
+    }
+
+    async fn locate(&self, snapshot: &Snapshot) -> Finding {
+        self.0.locate_one(snapshot).await
+    }
+
+    fn transferred(&self, what: &str) -> Option<Transferred> {
+        self.0.transferred(what).map(|progress| Transferred { bytes: progress.done(), expected: progress.total() })
     }
 }

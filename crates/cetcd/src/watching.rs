@@ -8,12 +8,12 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cetcd_gateway::service::PrometheusCatalogue;
 use cetcd_prometheus::{Options, ProcessWatchers, Service};
 use cetcd_runtime::{
     CommandLine,
     process::{ServiceOptions, Services},
 };
+use cetcd_service::PrometheusCatalogue;
 use tokio::sync::watch;
 
 use crate::settings::Settings;

@@ -1,5 +1,9 @@
 //! Randomness as a dependency.
 
+use std::ops::Range;
+
+const ALPHANUMERIC: &[u8] = b"abcdefghijklmnopqrstuvwxyz0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZ";
+
 /// Draws random bytes. The operating system's in production, a seeded one in the simulation.
 pub trait Entropy: Send + Sync + 'static {
     /// Fills `bytes` with random bytes.
@@ -7,18 +11,35 @@ pub trait Entropy: Send + Sync + 'static {
 
     /// A string of `length` characters drawn evenly from a-z and 0-9.
     fn lowercase_alphanumeric(&self, length: usize) -> String {
-        const ALPHABET: &[u8; 36] = b"abcdefghijklmnopqrstuvwxyz0123456789";
-        // 252 is the largest multiple of 36 in a byte: rejecting the rest keeps the draw even.
-        const EVEN: u8 = 252;
+        self.text(&ALPHANUMERIC[..36], length)
+    }
+
+    /// A string of `length` characters drawn evenly from a-z, A-Z and 0-9.
+    fn alphanumeric(&self, length: usize) -> String {
+        self.text(ALPHANUMERIC, length)
+    }
+
+    /// A string of `length` characters drawn evenly from `alphabet`, which has 1 to 256 ASCII characters.
+    fn text(&self, alphabet: &[u8], length: usize) -> String {
+        // Rejecting the bytes above the largest multiple of the alphabet's length keeps the draw even.
+        let even = 256 - 256 % alphabet.len();
         let mut text = String::with_capacity(length);
         let mut byte = [0u8; 1];
         while text.len() < length {
             self.fill(&mut byte);
-            if byte[0] < EVEN {
-                text.push(char::from(ALPHABET[usize::from(byte[0] % 36)]));
+            if usize::from(byte[0]) < even {
+                text.push(char::from(alphabet[usize::from(byte[0]) % alphabet.len()]));
             }
         }
         text
+    }
+
+    /// A number in `range`, which is not empty. The bias is below 2⁻⁶⁴.
+    fn number(&self, range: Range<u64>) -> u64 {
+        let mut bytes = [0; 16];
+        self.fill(&mut bytes);
+        let offset = u128::from_le_bytes(bytes) % u128::from(range.end - range.start);
+        range.start + u64::try_from(offset).unwrap_or_default()
     }
 
     /// A random (version 4) UUID in its usual text form.

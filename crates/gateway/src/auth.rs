@@ -3,13 +3,13 @@
 use std::sync::Arc;
 
 use cetcd_api::{Code, Error, Product};
+use cetcd_service::{Credentials, KeyPair};
 use cetcd_signature::{Error as SignatureError, Hosts, KeyCache, check_time, tc3, v1};
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
 use secrecy::ExposeSecret;
 
-use crate::accounts::{Credentials, KeyPair};
 use crate::common::{Common, header};
 
 struct HeaderValues<'a>(&'a HeaderMap);

@@ -1,123 +1,13 @@
-//! What can go wrong in the gateway itself. Errors of requests are [`cetcd_api::Error`].
+//! Errors of the gateway itself. Errors of requests are [`cetcd_api::Error`].
 
-use std::path::PathBuf;
-
-/// An error of the gateway, of the accounts or of the audit log.
+/// The gateway cannot start or cannot continue.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The metadata store failed.
+    /// The audit log cannot be opened.
     #[error(transparent)]
-    Store(#[from] cetcd_store::Error),
-    /// A record of the store cannot be read.
-    #[error("cannot read the record `{key}`: {reason}; restore the metadata store from a backup")]
-    Record {
-        /// The record's key.
-        key: String,
-        /// What is wrong with it, without any secret.
-        reason: String,
-    },
-    /// There is no such account.
-    #[error("the account `{account}` does not exist")]
-    NoSuchAccount {
-        /// The account.
-        account: String,
-    },
-    /// There is no such user.
-    #[error("the user `{user}` does not exist in the account `{account}`")]
-    NoSuchUser {
-        /// The account.
-        account: String,
-        /// The user.
-        user: String,
-    },
-    /// There is no such role.
-    #[error("the role `{role}` does not exist in this account")]
-    NoSuchRole {
-        /// Its ID or name, as it was asked for.
-        role: String,
-    },
-    /// There is no such group.
-    #[error("the group `{id}` does not exist in this account")]
-    NoSuchGroup {
-        /// Its ID.
-        id: u64,
-    },
-    /// There is no such policy.
-    #[error("the policy `{id}` does not exist in the account `{account}`")]
-    NoSuchPolicy {
-        /// The account.
-        account: String,
-        /// The policy's ID.
-        id: u64,
-    },
-    /// A preset policy cannot be changed.
-    #[error("`{name}` is a preset policy and cannot be changed; create a custom policy instead")]
-    PresetPolicy {
-        /// Its name.
-        name: String,
-    },
-    /// The document of a policy is not good.
-    #[error(transparent)]
-    Policy(#[from] cetcd_identity::Error),
-    /// Another one of the account has the name.
-    #[error("a {what} named `{name}` already exists; choose another name")]
-    NameTaken {
-        /// What has it.
-        what: &'static str,
-        /// The name.
-        name: String,
-    },
-    /// There are as many as there may be.
-    #[error("the limit of {most} {what} has been reached; remove one first")]
-    TooMany {
-        /// Of what.
-        what: &'static str,
-        /// How many there may be.
-        most: usize,
-    },
-    /// The account that the first start made cannot be disabled.
-    #[error("the first account is used by the server itself and cannot be disabled; disable its key pairs instead")]
-    FirstAccount,
-    /// There is no such key pair.
-    #[error("the key pair `{secret_id}` does not exist; list the key pairs with `cetcd key list`")]
-    NoSuchKey {
-        /// The SecretId.
-        secret_id: String,
-    },
-    /// The user has as many key pairs as a user may have.
-    #[error("the user `{user}` has reached the limit of two key pairs ({secret_ids}); delete one first")]
-    TooManyKeys {
-        /// The user.
-        user: String,
-        /// The key pairs that it has.
-        secret_ids: String,
-    },
-    /// Other changes came in between, again and again.
-    #[error("the change conflicted with other concurrent changes; try again")]
-    Conflict,
-    /// The audit log cannot be opened or written.
-    #[error(
-        "cannot open or write the audit log {path}: {source}; check the permissions and free space of its directory"
-    )]
-    Audit {
-        /// The file.
-        path: PathBuf,
-        /// The cause.
-        source: std::io::Error,
-    },
+    Audit(#[from] cetcd_service::Error),
     /// The listening socket failed.
     #[error("the listening socket failed: {0}")]
     Listener(#[source] std::io::Error),
-}
-
-impl Error {
-    /// Whether the same call may succeed later without anyone changing anything.
-    pub fn is_retryable(&self) -> bool {
-        match self {
-            Self::Store(error) => error.is_retryable(),
-            Self::Conflict => true,
-            _ => false,
-        }
-    }
 }

@@ -8,6 +8,10 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use cetcd_api::{ActionInfo, Class, Code, Error as ApiError, Language, SERVICE, limits};
 use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_service::{
+    Access, Context, Credentials, Discovery, Dispatch, KeyPair, Outcome,
+    audit::{AuditLog, OK, Record},
+};
 use cetcd_signature::KeyCache;
 use futures::FutureExt;
 use http::request::Parts;
@@ -18,22 +22,18 @@ use tokio_util::task::TaskTracker;
 use tracing::{Instrument, field::Empty};
 use uuid::Uuid;
 
-use crate::accounts::{Credentials, KeyPair};
-use crate::audit::{AuditLog, Record};
 use crate::auth::{authenticate, is_login, raw_host};
 use crate::body::{Received, Receiver};
 use crate::cloud_host::CloudHost;
 use crate::common::Common;
-use crate::handler::{Dispatch, Outcome};
-use crate::metrics::{Held, Metrics, OK, UNKNOWN_ACTION};
+use crate::metrics::{Held, Metrics, UNKNOWN_ACTION};
 use crate::options::Options;
 use crate::payload::Payload;
 use crate::rate::Rates;
 use crate::replay::{Once, ReplayGuard};
 use crate::response::response;
-use crate::service::Discovery;
 use crate::sign_in::SignIn;
-use crate::{Access, Context, Error, EventStreams, Replica};
+use crate::{Error, EventStreams, Replica};
 
 /// A request that takes longer is always logged.
 const SLOW: Duration = Duration::from_secs(1);

@@ -1,32 +1,26 @@
-//! HTTP: envelope, checks, dispatch, audit; the service handlers; the console's files.
+//! The HTTP server in front of [`cetcd_service`], and the files of the console.
 //!
-//! A request goes through [`Gateway`] in one order: method, size, common parameters, authentication, version and
-//! action, region, rate, body, authorization. It then reaches its [`Handler`]. The answer is HTTP 200 with a JSON envelope, whatever
-//! became of it, and has a RequestId.
+//! [`Gateway`] checks a request in one order: method, size, common parameters, authentication, version and action, region,
+//! rate, body. Then it dispatches the request to the service. Every response is HTTP 200 with a JSON envelope and a
+//! RequestId, also for an error.
 //!
 //! ```text
-//! server ─► body ─► gateway ─► common ─► auth ─► rate ─► payload ─► authorize ─► handler ─► service
-//!   TLS      limits    │         X-TC-…    accounts                   policies      │
-//!                      └──── response, metrics, request log                  audit ─┘
+//! server ─► body ─► gateway ─► common ─► auth ─► rate ─► payload ─► cetcd_service::Dispatch
+//!   TLS      limits    │         X-TC-…
+//!                      └──── response, metrics, request log, audit log
 //! ```
 
-pub mod accounts;
-pub mod audit;
 mod auth;
-mod authorize;
 mod body;
 mod budget;
 mod cloud_host;
 mod common;
 mod console;
-mod context;
-mod dry_run;
 mod entrance;
 mod error;
 mod exposition;
 mod form;
 mod gateway;
-mod handler;
 mod metrics;
 mod ops;
 mod options;
@@ -34,20 +28,15 @@ mod payload;
 mod rate;
 mod replay;
 mod replica;
+mod resources;
 mod response;
 mod server;
-pub mod service;
 mod sign_in;
 mod streams;
 
-pub use accounts::{Accounts, Credentials, KeyPair, Rights};
-pub use authorize::Access;
-pub use context::Context;
-pub use dry_run::RequestStore;
 pub use error::Error;
 pub use gateway::Gateway;
-pub use handler::{Dispatch, Handler, Outcome};
-pub use options::{AuditOptions, Caps, Options, private_networks};
+pub use options::{Caps, Options, private_networks};
 pub use replica::Replica;
 pub use sign_in::{Offer, SignIn};
 pub use streams::EventStreams;

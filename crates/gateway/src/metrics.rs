@@ -11,8 +11,6 @@ use prometheus_client::registry::{Registry, Unit};
 
 /// The label of every action that the registry does not have: names that callers invent make no series.
 pub(crate) const UNKNOWN_ACTION: &str = "unknown";
-/// The code of a request that succeeded.
-pub(crate) const OK: &str = "OK";
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, EncodeLabelSet)]
 struct ByActionAndCode {

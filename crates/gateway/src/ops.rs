@@ -9,12 +9,12 @@ use axum::Router;
 use axum::extract::{Path, State};
 use axum::response::IntoResponse;
 use axum::routing::get;
+use cetcd_service::Discovery;
 use http::{HeaderMap, Method, StatusCode, header};
 use ipnet::IpNet;
 use prometheus_client::registry::Registry;
 
 use crate::exposition;
-use crate::service::Discovery;
 use crate::sign_in::{self, SignIn};
 
 /// The service's own metrics.

@@ -1,8 +1,8 @@
 //! What can be set.
 
-use std::path::PathBuf;
 use std::time::Duration;
 
+use cetcd_service::AuditOptions;
 use ipnet::IpNet;
 
 /// Requests a second of all actions together; 0 for any number.
@@ -86,22 +86,4 @@ pub fn private_networks() -> Vec<IpNet> {
         "fe80::/10",
     ];
     networks.iter().filter_map(|network| network.parse().ok()).collect()
-}
-
-/// The audit log's settings.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct AuditOptions {
-    /// The file written to; older ones get `.1`, `.2`, … after their name.
-    pub path: PathBuf,
-    /// The size at which a file is rotated, in bytes.
-    pub max_bytes: u64,
-    /// How many files there are at most, the one written to included.
-    pub files: u32,
-}
-
-impl AuditOptions {
-    /// At most 8 files of 16 MiB.
-    pub fn new(path: impl Into<PathBuf>) -> Self {
-        Self { path: path.into(), max_bytes: 16 << 20, files: 8 }
-    }
 }

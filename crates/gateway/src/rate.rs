@@ -7,8 +7,9 @@ use std::net::IpAddr;
 use std::sync::{Mutex, PoisonError};
 
 use cetcd_api::{Code, Error};
+use cetcd_service::KeyPair;
 
-use crate::{Caps, KeyPair};
+use crate::Caps;
 
 /// How many (action, region, user) triples one second may tell apart; those past it share one count.
 const CAPACITY: usize = 65_536;

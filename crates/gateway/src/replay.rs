@@ -7,10 +7,11 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::{Mutex, PoisonError};
 
 use cetcd_api::{Code, Error as ApiError};
+use cetcd_service::Context;
 use cetcd_signature::MAX_SKEW_SECONDS;
 use sha2::{Digest, Sha256};
 
-use crate::{Context, Replica};
+use crate::Replica;
 
 /// How many requests are remembered. Past it changing requests of signature v1 are refused, because one that cannot
 /// be remembered could be repeated.

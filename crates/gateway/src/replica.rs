@@ -6,6 +6,7 @@
 use std::{sync::Arc, time::Duration};
 
 use cetcd_api::{Code, Error};
+use cetcd_service::Accounts;
 use cetcd_signature::MAX_SKEW_SECONDS;
 use cetcd_store::{Compare, Store, Txn, view::View};
 use tokio::{
@@ -13,7 +14,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 
-use crate::{Accounts, replay::Fingerprint};
+use crate::replay::Fingerprint;
 
 /// Longer than an election in the store.
 const LONGEST: Duration = Duration::from_secs(7);

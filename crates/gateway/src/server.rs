@@ -8,6 +8,7 @@ use std::time::Duration;
 use axum::Router;
 use bytes::Bytes;
 use cetcd_endpoint::places::Place;
+use cetcd_service::{Dispatch, Service};
 use futures::future::BoxFuture;
 use futures::{StreamExt, stream::FuturesUnordered};
 use http::{Method, Request, Response, StatusCode, Uri};
@@ -26,9 +27,8 @@ use tokio_util::sync::CancellationToken;
 use tower::ServiceExt;
 
 use crate::entrance::Entrance;
-use crate::handler::Dispatch;
 use crate::metrics::Held;
-use crate::{Error, Gateway, console, ops, service::Service, streams};
+use crate::{Error, Gateway, console, ops, streams};
 
 type Answer = Response<Either<Full<Bytes>, axum::body::Body>>;
 

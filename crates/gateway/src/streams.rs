@@ -12,37 +12,29 @@ use std::time::Duration;
 
 use axum::body::Body;
 use bytes::Bytes;
+use cetcd_service::{Context, Credentials, STREAM_PATH, Tickets};
 use cetcd_store::view::{Change, View};
 use futures::{Stream, stream};
 use http::header::{CACHE_CONTROL, CONTENT_TYPE, HeaderName, RETRY_AFTER, X_CONTENT_TYPE_OPTIONS};
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use jiff::Timestamp;
 use prometheus_client::metrics::gauge::Gauge;
-use secrecy::SecretString;
 use tokio::sync::broadcast::error::{RecvError, TryRecvError};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::Context;
-use crate::accounts::{Credentials, KeyPair};
 use crate::console::is_for_the_api;
 use crate::metrics::Held;
 
-/// Where streams are.
-pub(crate) const PATH: &str = "/console/stream";
 /// The header that a ticket is shown in.
 const TICKET: &str = "x-cetcd-ticket";
 
-/// How long a ticket is good.
-const TICKET_LIFE: Duration = Duration::from_secs(30);
-/// Tickets that wait.
-const MOST_TICKETS: usize = 1024;
 /// Streams at once.
 const MOST_STREAMS: usize = 128;
 /// Streams at once of an account in a region.
 const MOST_OF_AN_ACCOUNT: usize = 32;
-/// Streams at once of one user, and tickets that wait: the other users of the account are to have some too.
+/// Streams at once of one user: the other users of the account are to have some too.
 const MOST_OF_A_USER: usize = 8;
 /// How long a stream lasts. After that the client asks for another, with a key that is still good.
 const LIFE: Duration = Duration::from_secs(30 * 60);
@@ -66,21 +58,12 @@ impl Owner {
     }
 }
 
-/// The right to one stream.
-#[derive(Debug)]
-struct Ticket {
-    owner: Owner,
-    /// The request that asked for it, whose caller the stream shows what it may see.
-    context: Context,
-    until: Instant,
-}
-
-/// Gives tickets, and opens streams for them.
+/// Opens streams for tickets.
 #[derive(Debug)]
 pub struct EventStreams {
     view: Arc<View>,
     stop: CancellationToken,
-    tickets: Mutex<HashMap<String, Ticket>>,
+    tickets: Arc<Tickets>,
     slots: Arc<Semaphore>,
     open: Mutex<HashMap<Owner, Arc<Semaphore>>>,
     pub(crate) gauge: Gauge,
@@ -88,34 +71,9 @@ pub struct EventStreams {
 
 impl EventStreams {
     /// Streams of what changes in `view`. All end when `stop` is cancelled.
-    pub fn new(view: Arc<View>, stop: CancellationToken) -> Arc<Self> {
+    pub fn new(view: Arc<View>, tickets: Arc<Tickets>, stop: CancellationToken) -> Arc<Self> {
         let slots = Arc::new(Semaphore::new(MOST_STREAMS));
-        Arc::new(Self { view, stop, tickets: Mutex::default(), slots, open: Mutex::default(), gauge: Gauge::default() })
-    }
-
-    /// A ticket for one stream of the request's user, account and region; `None` where too many wait to be used.
-    pub fn ticket(&self, context: &Context) -> Option<String> {
-        let owner = Owner {
-            account: Arc::clone(&context.account),
-            region: Arc::clone(&context.region),
-            user: Some(Arc::clone(&context.user)),
-        };
-        let now = Instant::now();
-        let mut tickets = self.tickets.lock().unwrap_or_else(PoisonError::into_inner);
-        tickets.retain(|_, ticket| ticket.until > now);
-        let of_one = tickets.values().filter(|ticket| ticket.owner == owner).count();
-        if tickets.len() >= MOST_TICKETS || of_one >= MOST_OF_A_USER {
-            return None;
-        }
-        let name = format!("{:032x}{:032x}", rand::random::<u128>(), rand::random::<u128>());
-        tickets.insert(name.clone(), Ticket { owner, context: context.clone(), until: now + TICKET_LIFE });
-        Some(name)
-    }
-
-    /// What the ticket is for. It is good once.
-    fn take(&self, ticket: &str) -> Option<Ticket> {
-        let taken = self.tickets.lock().unwrap_or_else(PoisonError::into_inner).remove(ticket);
-        taken.filter(|ticket| ticket.until > Instant::now())
+        Arc::new(Self { view, stop, tickets, slots, open: Mutex::default(), gauge: Gauge::default() })
     }
 
     /// A place among all streams, among those of the account and among those of the user.
@@ -142,11 +100,16 @@ impl EventStreams {
         busy: impl Any + Send,
     ) -> Response<Body> {
         let ticket = headers.get(TICKET).and_then(|ticket| ticket.to_str().ok()).unwrap_or_default();
-        let Some(Ticket { owner, context, .. }) = self.take(ticket) else {
+        let Some(context) = self.tickets.redeem(ticket) else {
             return refused(
                 StatusCode::FORBIDDEN,
                 "The stream ticket is invalid, expired or already used. Request a new one with OpenEtcdEventStream.\n",
             );
+        };
+        let owner = Owner {
+            account: Arc::clone(&context.account),
+            region: Arc::clone(&context.region),
+            user: Some(Arc::clone(&context.user)),
         };
         let Some(slots) = self.slots(&owner) else {
             return refused(
@@ -183,7 +146,7 @@ impl EventStreams {
 
 /// Whether a request is for a stream, and not one of the API's.
 pub(crate) fn is_stream(method: &Method, uri: &Uri, headers: &HeaderMap) -> bool {
-    method == Method::GET && uri.path() == PATH && headers.contains_key(TICKET) && !is_for_the_api(uri, headers)
+    method == Method::GET && uri.path() == STREAM_PATH && headers.contains_key(TICKET) && !is_for_the_api(uri, headers)
 }
 
 fn refused(status: StatusCode, text: &'static str) -> Response<Body> {
@@ -223,7 +186,7 @@ impl Feed {
             let change = tokio::select! {
                 () = self.stop.cancelled() => return None,
                 () = tokio::time::sleep_until(self.until) => return None,
-                () = &mut quiet => return self.caller_now().map(|_| ":\n\n".to_owned()),
+                () = &mut quiet => return self.context.renewed(self.credentials.as_ref(), Timestamp::now()).map(|_| ":\n\n".to_owned()),
                 change = self.changes.recv() => change,
             };
             let mut changed = BTreeSet::new();
@@ -251,7 +214,7 @@ impl Feed {
                     Err(TryRecvError::Empty | TryRecvError::Closed) => break,
                 }
             }
-            self.context = self.caller_now()?;
+            self.context = self.context.renewed(self.credentials.as_ref(), Timestamp::now())?;
             let messages = changed.iter().filter(|id| self.context.may(&self.context.instance(id)));
             let messages = messages.map(|id| message("change", &format!("{{\"InstanceId\":\"{id}\"}}")));
             let messages: String = messages.collect();
@@ -259,31 +222,6 @@ impl Feed {
                 return Some(messages);
             }
         }
-    }
-
-    /// The caller with what it may see by now; `None` where its key is not good any more, which ends the stream.
-    fn caller_now(&self) -> Option<Context> {
-        let now = Timestamp::now();
-        let session = self.context.access.session();
-        if session.is_some_and(|session| session.expires <= now) {
-            return None;
-        }
-        // A role that was taken on by a login elsewhere has no key pair behind it.
-        let secret_id = session.map_or(Some(&self.context.secret_id), |session| session.issuer.as_ref());
-        if let Some(secret_id) = secret_id {
-            self.credentials.find(secret_id).filter(|pair| pair.enabled)?;
-        }
-        // Of a role it is the role's rights that count, not those of the user who took it on.
-        let pair = KeyPair {
-            secret_id: Arc::clone(&self.context.secret_id),
-            secret_key: SecretString::default(),
-            account: Arc::clone(&self.context.account),
-            user: Arc::clone(&self.context.user),
-            enabled: true,
-            session: session.cloned(),
-        };
-        let access = self.context.access.renewed(self.credentials.rights(&pair, self.context.source_ip)).ok()?;
-        Some(Context { access, now, ..self.context.clone() })
     }
 
     /// Takes in a change, where it is of the caller's account and region. False where anything may have changed.

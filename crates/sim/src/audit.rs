@@ -14,10 +14,11 @@ use cetcd_core::{
 use cetcd_store::{
     Entry,
     events::KEPT,
+    passwords::RootPasswords,
     records::{self, ADDRESSES, EVENTS, INSTANCES, POLICIES, SNAPSHOTS, STATUS, TASKS},
 };
 
-use crate::{host::Host, trace::Trace};
+use crate::{host::Host, sim::sealer, trace::Trace};
 
 /// The records as they were last committed.
 #[derive(Debug, Clone, Default)]
@@ -33,6 +34,8 @@ pub(crate) struct Audit {
     pub policies: BTreeMap<String, Policy>,
     /// Policies and secrets: keys only.
     pub others: BTreeMap<String, InstanceId>,
+    /// The passwords that each root user was given.
+    pub passwords: BTreeMap<InstanceId, RootPasswords>,
     /// Keys of events.
     pub events: BTreeMap<InstanceId, BTreeSet<String>>,
     /// Snapshots that an older copy of the store lists and that were removed since.
@@ -84,6 +87,10 @@ impl Audit {
                 };
                 touched.push(id);
             } else if let Some(id) = owner(&key) {
+                if let Some(entry) = entry.as_ref().filter(|_| key == records::root_passwords_key(&id)) {
+                    let passwords = records::open_root_passwords(&sealer(), &id, entry).unwrap_or_default();
+                    self.passwords.insert(id.clone(), passwords);
+                }
                 match entry.as_ref().filter(|_| key.starts_with(POLICIES)).and_then(|entry| self.read(entry)) {
                     Some(policy) => drop(self.policies.insert(key.clone(), policy)),
                     None => drop(self.policies.remove(&key)),

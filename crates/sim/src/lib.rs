@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!                 ┌────────────── Schedule: one thread, drawn order ──────────────┐
-//!   requests ───► api::create/delete          Reconciler × instances (the real ones)
+//!     Client ───► the real handlers           Reconciler × instances (the real ones)
 //!                 └───────┬──────────────────────────┬─────────────────────────────┘
 //!                    every effect passes the gate: delayed, failed, done twice, or the last before a crash
 //!                         │                          │
@@ -11,8 +11,8 @@
 //!                       Audit ◄────compares────► Host: processes, data, clusters, routes ◄── misfortunes
 //! ```
 //!
-//! - The code under test is the real one: `cetcd_controller::Reconciler`, the planner, the records, the memory
-//!   store. Only what touches the machine is simulated.
+//! - The code under test is the real one: the handlers, `cetcd_controller::Reconciler`, the planner, the records, the
+//!   memory store. Only what touches the machine is simulated.
 //! - Everything is drawn from one seed: order, delays, faults, times. No thread, timer or clock of the machine
 //!   takes part, so that a seed replays exactly (`cargo run -p cetcd-sim -- --seed N --trace`).
 //! - A **crash** drops all futures of the control plane where they stand, before or after any effect, and starts
@@ -21,9 +21,9 @@
 //!   lost its data, is seen when it happens. The **auditor** sees every transaction.
 //! - A [`Flaw`] makes the world wrong on purpose: the tests show that each is caught.
 
-pub mod api;
 mod audit;
 mod by_hand;
+mod client;
 mod cluster;
 mod copies;
 mod fakes;
@@ -44,8 +44,10 @@ mod sim;
 mod snapshot;
 pub mod storage;
 mod trace;
+pub mod upkeep;
 
 pub use by_hand::Edit;
+pub use client::{Change, Client, Wanted};
 pub use fault::{Fault, Faults};
 pub use gate::{Fate, Odds, Weather};
 pub use rng::Rng;

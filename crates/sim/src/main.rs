@@ -1,5 +1,5 @@
 //! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`; with lost stores,
-//! `--services A..B`; with failing backup storage, `--storage A..B`.
+//! `--services A..B`; with failing backup storage, `--storage A..B`; with expiry and patching, `--upkeep A..B`.
 
 use std::{fmt::Debug, io::Write, ops::Range, process::ExitCode};
 
@@ -7,11 +7,10 @@ use cetcd_sim::{
     Flaw, replicas,
     scenario::{self, Options},
     services::{self, Without},
-    storage,
+    storage, upkeep,
 };
 
-const USAGE: &str =
-    "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -29,6 +28,7 @@ fn main() -> ExitCode {
             "--storage" => {
                 return run_seeds(seeds, "failing storage", |seed, counts| storage::run(seed, Flaw::None, counts));
             }
+            "--upkeep" => return run_seeds(seeds, "expiry and patching", upkeep::run),
             _ => {}
         }
     }

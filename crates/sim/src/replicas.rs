@@ -19,11 +19,7 @@ use cetcd_store::{
 use futures::executor::block_on;
 use jiff::SignedDuration;
 
-use crate::{
-    Flaw, Odds, Schedule, Sim, Weather,
-    api::{self, Change, Wanted},
-    nodes::SimObjects,
-};
+use crate::{Change, Flaw, Odds, Schedule, Sim, Wanted, Weather, nodes::SimObjects};
 
 /// How long things go wrong, and how long it may take after that until all is as desired, in milliseconds.
 const STORM: i64 = 90_000;
@@ -76,7 +72,7 @@ pub fn run(seed: u64, is_fenced: bool, counts: &mut Counts) -> Result<(), String
     let size = if sim.state().rng.chance(300) { 5 } else { 3 };
     let wanted =
         Wanted { id: None, size, old: false, security: Security::default(), password: false, backup_seconds: 3600 };
-    let id = block_on(api::create(&sim.world(), &wanted)).ok().flatten().ok_or("no instance")?;
+    let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
     let mut replicas = [0; 3].map(|_| replica(&sim));
     let mut run = Run { sim: sim.clone(), id, is_fenced, counts, renewed: 0, newest: Epoch::default() };
     sim.set_weather(Weather::Random(Odds { fail: 4, crash: 0, conflict: 4 }));
@@ -149,7 +145,7 @@ impl Run<'_> {
             _ => return,
         };
         // It may be refused, or lost.
-        let _ = block_on(api::change(&self.sim.world(), &self.id, &change));
+        let _ = block_on(self.sim.client().change(&self.id, &change));
     }
 
     fn step(&mut self, replicas: &mut [Replica]) {

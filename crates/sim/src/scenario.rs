@@ -13,11 +13,7 @@ use std::{
 
 use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
 
-use crate::{
-    Fault, Faults, Flaw, Odds, Schedule, Sim, Weather,
-    api::{self, Change, Wanted},
-    sim::State,
-};
+use crate::{Change, Fault, Faults, Flaw, Odds, Schedule, Sim, Wanted, Weather, sim::State};
 
 /// How a scenario is run.
 #[derive(Debug, Clone, Copy, Default)]
@@ -335,8 +331,8 @@ impl Scenario {
     fn create(&mut self) {
         let wanted = self.sim.state().draw_instance();
         let sim = self.sim.clone();
-        self.schedule.call(|world| async move {
-            if let Ok(Some(id)) = api::create(&world, &wanted).await {
+        self.schedule.call(|client| async move {
+            if let Ok(id) = client.create(&wanted).await {
                 sim.state().note(format_args!("the creation of {id} is acknowledged: {wanted:?}"));
             }
         });
@@ -357,7 +353,8 @@ impl Scenario {
                 3 => Change::Configure(u32::try_from(state.rng.between(1, 4)).unwrap_or(1), size),
                 4 | 5 => {
                     let enabled = state.rng.pick(&[None, Some(true), Some(true), Some(false)]).flatten();
-                    Change::Auth { enabled, password: state.rng.chance(500) }
+                    let password = state.rng.chance(500).then(|| state.rng.below(1000));
+                    Change::Auth { enabled, password }
                 }
                 _ => {
                     let subnets = [&[0, 1, 2][..], &[1, 2], &[2, 0, 1], &[0], &[2]];
@@ -367,8 +364,8 @@ impl Scenario {
             (id, change)
         };
         let sim = self.sim.clone();
-        self.schedule.call(|world| async move {
-            if api::change(&world, &id, &change).await.unwrap_or(false) {
+        self.schedule.call(|client| async move {
+            if client.change(&id, &change).await.unwrap_or(false) {
                 let mut state = sim.state();
                 state.changed += 1;
                 state.note(format_args!("a change of {id} is acknowledged: {change:?}"));
@@ -381,8 +378,8 @@ impl Scenario {
         let all = self.sim.instances();
         let Some(id) = self.sim.state().rng.pick(&all) else { return };
         let sim = self.sim.clone();
-        self.schedule.call(|world| async move {
-            if api::cancel(&world, &id).await.unwrap_or(false) {
+        self.schedule.call(|client| async move {
+            if client.cancel(&id).await.unwrap_or(false) {
                 sim.state().note(format_args!("a task of {id} is cancelled"));
             }
         });
@@ -400,17 +397,17 @@ impl Scenario {
             (what, name.unwrap_or_default(), state.draw_instance())
         };
         let (sim, is_restore) = (self.sim.clone(), what > 2);
-        self.schedule.call(|world| async move {
+        self.schedule.call(|client| async move {
             let (done, what) = match what {
-                0 | 1 => (api::snapshot(&world, &id, &name).await, "a snapshot is asked for"),
-                2 => (api::delete_snapshot(&world, &id, &name).await, "the removal of a snapshot is asked for"),
-                3 if all.len() < MOST_INSTANCES => {
-                    let made = api::restore_to_new(&world, &id, &name, &new).await;
-                    (made.map(|made| made.is_some()), "a new instance of a snapshot is asked for")
-                }
-                _ => (api::change(&world, &id, &Change::Restore(name.clone())).await, "a restore is asked for"),
+                0 | 1 => (client.snapshot(&id, &name).await, "a snapshot is asked for"),
+                2 => (client.delete_snapshot(&id, &name).await, "the removal of a snapshot is asked for"),
+                3 if all.len() < MOST_INSTANCES => (
+                    client.restore_to_new(&id, &name, &new).await.map(drop),
+                    "a new instance of a snapshot is asked for",
+                ),
+                _ => (client.change(&id, &Change::Restore(name.clone())).await.map(drop), "a restore is asked for"),
             };
-            if done.unwrap_or(false) {
+            if done.is_ok() {
                 let mut state = sim.state();
                 state.restored += u64::from(is_restore);
                 state.note(format_args!("{what}: {name} of {id}"));
@@ -421,8 +418,8 @@ impl Scenario {
     /// A client that asks until it is told that the deletion was accepted, unless the control plane dies.
     fn delete(&mut self, id: InstanceId) {
         let sim = self.sim.clone();
-        self.schedule.call(|world| async move {
-            while !api::delete(&world, &id).await.unwrap_or(false) {}
+        self.schedule.call(|client| async move {
+            while client.delete(&id).await.is_err() {}
             sim.state().note(format_args!("the deletion of {id} is acknowledged"));
         });
     }

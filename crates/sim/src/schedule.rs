@@ -15,7 +15,7 @@ use cetcd_core::{
     backup::{Snapshot, SnapshotState},
 };
 
-use crate::{Sim, sim::State};
+use crate::{Client, Sim, sim::State};
 
 type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -29,6 +29,8 @@ pub struct Schedule {
     world: World,
     metrics: Metrics,
     drivers: BTreeMap<InstanceId, Driver>,
+    /// Connected when the first request is made.
+    client: Option<Client>,
     calls: Vec<Pending<()>>,
     crashes: u64,
     /// Of instances with backups, where those are simulated.
@@ -89,6 +91,7 @@ impl Schedule {
             world: sim.world(),
             metrics: Metrics::default(),
             drivers: BTreeMap::new(),
+            client: None,
             calls: Vec::new(),
             crashes: 0,
             backup_controllers: BTreeMap::new(),
@@ -124,8 +127,9 @@ impl Schedule {
     }
 
     /// Begins a request. It dies with the control plane, as a connection does.
-    pub fn call<F: Future<Output = ()> + Send + 'static>(&mut self, make: impl FnOnce(World) -> F) {
-        self.calls.push(Box::pin(make(self.world.clone())));
+    pub fn call<F: Future<Output = ()> + Send + 'static>(&mut self, make: impl FnOnce(Client) -> F) {
+        let client = self.client.get_or_insert_with(|| self.sim.client());
+        self.calls.push(Box::pin(make(client.clone())));
     }
 
     /// The control plane dies: nothing that it had in memory is left. Another one starts.
@@ -133,6 +137,7 @@ impl Schedule {
         self.drivers.clear();
         self.backup_controllers.clear();
         self.calls.clear();
+        self.client = None;
         self.world.certificates = OpenedCertificates::default();
         self.crashes += 1;
         let mut state = self.sim.state();

@@ -13,7 +13,7 @@ use cetcd_core::{
 };
 
 use crate::{
-    Fault, Sim, api,
+    Fault, Sim,
     cluster::{Cluster, Listed},
     host::Member,
     scenario::{HALF_WAY, OF_FORMER_RELEASE, SAYS_IT_RUNS},
@@ -153,9 +153,10 @@ impl State {
             return Some(format!("has auth {}", if cluster.auth { "on" } else { "off" }));
         }
         let generation = wanted.password_generation;
-        let right = Some(api::password(generation));
+        let right = self.audit.passwords.get(id).and_then(|given| given.of_generation(generation));
         let matters = cluster.auth && generation > 0;
-        (matters && cluster.root_password != right).then(|| format!("has the password {:?}", cluster.root_password))
+        (matters && (right.is_none() || cluster.root_password.as_deref() != right))
+            .then(|| format!("has the password {:?}", cluster.root_password))
     }
 
     /// Whether a person has to decide what becomes of the instance's data, as far as can be seen now.

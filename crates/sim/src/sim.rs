@@ -1,7 +1,7 @@
 //! The simulated world as a whole: one state behind one lock, and the handles that the controller is given.
 
 use std::{
-    collections::{BTreeMap, BTreeSet},
+    collections::{BTreeMap, BTreeSet, VecDeque},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
@@ -27,6 +27,11 @@ use crate::{
     lies::Lies,
     trace::Trace,
 };
+
+/// The master key of every simulated world.
+pub(crate) fn sealer() -> Sealer {
+    Sealer::new(&MasterKey::from_bytes([7; 32]))
+}
 
 /// A simulated world. Clones are the same world.
 #[derive(Clone)]
@@ -69,6 +74,8 @@ pub enum Flaw {
 #[derive(Clone)]
 pub(crate) struct State {
     pub rng: Rng,
+    /// Bytes that the entropy returns before it draws again.
+    pub scripted: VecDeque<u8>,
     /// Milliseconds since the start.
     pub now: i64,
     pub host: Host,
@@ -107,6 +114,7 @@ impl Sim {
     pub fn new(seed: u64, flaw: Flaw, keep_trace: bool) -> Self {
         let state = State {
             rng: Rng::new(seed),
+            scripted: VecDeque::new(),
             now: 0,
             host: Host::default(),
             audit: Audit::default(),
@@ -126,7 +134,7 @@ impl Sim {
             automatic_recovery: false,
             held: BTreeMap::new(),
         };
-        // Nothing watches this store, and its leases end when they are revoked.
+        // A view that falls behind reads everything again, so no history is kept. Leases end only when they are revoked.
         let store = MemoryStore::with_history(Arc::new(ManualClock::new(Timestamp::UNIX_EPOCH)), 1);
         Self(Arc::new(Shared { state: Mutex::new(state), store }))
     }
@@ -145,7 +153,7 @@ impl Sim {
         };
         World {
             store: Arc::new(fakes::SimStore(self.clone())),
-            sealer: Sealer::new(&MasterKey::from_bytes([7; 32])),
+            sealer: sealer(),
             members: Arc::new(fakes::SimMembers(self.clone())),
             endpoints: Arc::new(fakes::SimEndpoints(self.clone())),
             software: Arc::new(fakes::SimMembers(self.clone())),
@@ -165,6 +173,7 @@ impl Sim {
             networks: Arc::new(Networks::default()),
             policies: Policies {
                 automatic_recovery,
+                isolate_expired: true,
                 window: Some(cetcd_core::window::Window::default()),
                 // Short enough to be over in a storm.
                 quarantine_retention: SignedDuration::from_secs(30),

@@ -11,13 +11,7 @@ use cetcd_core::{
 use cetcd_store::{Txn, records};
 use futures::FutureExt;
 
-use crate::{
-    Flaw, Odds, Schedule, Sim, Weather,
-    api::{self, Wanted},
-    audit::Audit,
-    host::Host,
-    sim::State,
-};
+use crate::{Flaw, Odds, Schedule, Sim, Wanted, Weather, audit::Audit, host::Host, sim::State};
 
 /// The values that `backup.url` takes.
 pub(crate) const LOCATIONS: [&str; 3] = ["first", "second", "third"];
@@ -120,7 +114,7 @@ impl Scenario<'_> {
     fn create(&mut self) -> Result<(), String> {
         let security = Security { https: true, client_cert_auth: true };
         let wanted = Wanted { id: None, size: 1, old: false, security, password: false, backup_seconds: 60 };
-        self.schedule.call(|world| async move { drop(api::create(&world, &wanted).await) });
+        self.schedule.call(|client| async move { drop(client.create(&wanted).await) });
         self.pass(30_000)?;
         let id = self.sim.instances().pop().ok_or("no instance was created")?;
         let policy = {
@@ -131,7 +125,8 @@ impl Scenario<'_> {
             policy
         };
         let write = Txn::new().then(records::put_policy(&id, &policy));
-        self.schedule.call(|world| async move { world.store.txn(write).map(drop).await });
+        let world = self.sim.world();
+        self.schedule.call(|_| async move { world.store.txn(write).map(drop).await });
         self.pass(120_000)
     }
 

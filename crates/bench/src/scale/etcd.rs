@@ -24,8 +24,8 @@ use cetcd_etcd::{
     edit::Edit,
     users::{Change, Page, Part, Role, User},
 };
-use cetcd_gateway::service::LiveClusters;
 use cetcd_monitor::LiveMembers;
+use cetcd_service::{BackupStorage, LiveClusters, Transferred};
 
 use super::members::{Members, ids};
 
@@ -316,5 +316,20 @@ impl Backups for Storage {
         _: &dyn cetcd_runtime::Software,
     ) -> Result<RestoreTestReport, BackupError> {
         Ok(RestoreTestReport { at: jiff::Timestamp::now(), passed: true, message: String::new(), millis: 1 })
+    }
+}
+
+#[async_trait]
+impl BackupStorage for Storage {
+    async fn list(&self, _: &InstanceId, _: Option<&str>) -> Result<Vec<Snapshot>, String> {
+        Ok(Vec::new())
+    }
+
+    async fn locate(&self, snapshot: &Snapshot) -> cetcd_core::backup::Finding {
+        cetcd_core::backup::Finding::At(snapshot.location.clone().unwrap_or_default())
+    }
+
+    fn transferred(&self, _: &str) -> Option<Transferred> {
+        None
     }
 }

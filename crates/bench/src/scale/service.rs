@@ -14,12 +14,11 @@ use cetcd_controller::{
     backups::{BackupMetrics, Slots},
 };
 use cetcd_core::{Entropy, InstanceId, clock::SystemClock, network::Networks, policies::Policies};
-use cetcd_gateway::{
-    Accounts, Credentials, EventStreams, Gateway, RequestStore,
-    accounts::keys,
-    service::{Limits, PrometheusCatalogue, Queues, Service},
-};
+use cetcd_gateway::Gateway;
 use cetcd_monitor::Monitor;
+use cetcd_service::{
+    Accounts, Credentials, Limits, PrometheusCatalogue, Queues, RequestStore, Service, accounts::keys,
+};
 use cetcd_store::{Store, seal::Sealer, state::State, view::View};
 use cetcd_store_etcd::EtcdStore;
 use clap::Args;
@@ -71,7 +70,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         None => Arc::new(state.store.clone()),
     };
     let stop = CancellationToken::new();
-    keys::ensure_root(store.as_ref(), &state.sealer, Timestamp::now()).await?;
+    keys::ensure_root(store.as_ref(), &SystemEntropy, &state.sealer, Timestamp::now()).await?;
     let accounts = Accounts::open(Arc::clone(&store), state.sealer.clone(), stop.clone()).await?;
     state.first_start_is_done()?;
     let (view, follow) = View::follow(Arc::clone(&store)).await?;
@@ -107,7 +106,6 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         Arc::clone(&clock) as _,
         cetcd_monitor::Options::default(),
     );
-    let streams = EventStreams::new(Arc::clone(&view), stop.clone());
     let service = Service {
         accounts: Arc::clone(&accounts),
         store: RequestStore::new(Arc::clone(&store)),
@@ -121,16 +119,15 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         images: Vec::new(),
         members: Arc::clone(&etcd) as _,
         clusters: Arc::clone(&etcd) as _,
-        storage: Arc::new(Vec::new()),
-        transfers: Arc::new(|_| None),
-        locate: Arc::new(|_| Box::pin(async { cetcd_core::backup::Finding::At(String::new()) })),
-        key_access: cetcd_gateway::service::KeyAccess::Off,
+        storage: Arc::new(Storage),
+        key_access: cetcd_service::KeyAccess::Off,
         audit: None,
         alertmanager: None,
         monitor: Arc::clone(&monitor),
-        streams: Arc::clone(&streams),
+        tickets: Arc::default(),
+        timer: Arc::new(cetcd_service::TokioTimer),
         limits: Limits { instances_per_region: usize::MAX, public_ports: 0 },
-        charging: cetcd_gateway::service::Charging::default(),
+        charging: cetcd_service::Charging::default(),
         overlap_seconds: 3600,
         prometheus: PrometheusCatalogue::default(),
         queues: Queues::default(),

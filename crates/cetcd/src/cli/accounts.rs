@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result};
 use cetcd_core::{Clock, clock::SystemClock};
-use cetcd_gateway::accounts::{Sources, users};
+use cetcd_service::accounts::{Sources, users};
 use cetcd_store::{Store, seal::Sealer};
 use clap::Subcommand;
 use ipnet::IpNet;
@@ -14,6 +14,7 @@ use super::{
     keys::{on_host, show},
     output::{Format, inform, print},
 };
+use crate::system::SystemEntropy;
 
 /// Accounts.
 #[derive(Debug, Subcommand)]
@@ -56,7 +57,7 @@ pub fn run(global: &Global, command: Accounts) -> Result<()> {
 async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Format) -> Result<()> {
     match command {
         Accounts::Create { name } => {
-            let new = users::create_account(store, sealer, &name, SystemClock.now()).await;
+            let new = users::create_account(store, &SystemEntropy, sealer, &name, SystemClock.now()).await;
             let new = new.context("the account was not created")?;
             show(format, &new)?;
             inform!(

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use cetcd_gateway::{AuditOptions, audit};
+use cetcd_service::{AuditOptions, audit};
 use clap::Subcommand;
 use serde_json::{Value, json};
 

@@ -3,7 +3,7 @@
 
 use anyhow::{Context, Result};
 use cetcd_core::{Clock, clock::SystemClock};
-use cetcd_gateway::accounts::{self, NewKey, keys, users};
+use cetcd_service::accounts::{self, NewKey, keys, users};
 use cetcd_store::{Store, seal::Sealer};
 use clap::Subcommand;
 use secrecy::ExposeSecret;
@@ -14,6 +14,7 @@ use super::{
     output::{Format, inform, print, print_data, say},
 };
 use crate::state;
+use crate::system::SystemEntropy;
 
 /// Key pairs.
 #[derive(Debug, Subcommand)]
@@ -83,11 +84,13 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Keys, format: Format
     match command {
         Keys::Create { user, new_user } => {
             let user = match user {
-                _ if new_user => users::create_administrator(store, accounts::ROOT_ACCOUNT, now).await?.user,
+                _ if new_user => {
+                    users::create_administrator(store, &SystemEntropy, accounts::ROOT_ACCOUNT, now).await?.user
+                }
                 Some(user) => user,
                 None => accounts::ROOT_ACCOUNT.to_owned(),
             };
-            let new = keys::create_key(store, sealer, accounts::ROOT_ACCOUNT, &user, now).await;
+            let new = keys::create_key(store, &SystemEntropy, sealer, accounts::ROOT_ACCOUNT, &user, now).await;
             let new = new.context("the key pair was not created")?;
             show(format, &new)?;
             inform!("Created a key pair for user {}. Save the secret key now. It will not be shown again.", new.user);

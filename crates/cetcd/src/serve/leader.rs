@@ -4,7 +4,8 @@ use std::{sync::Arc, time::Duration};
 
 use cetcd_alert::Deliveries;
 use cetcd_controller::{Controller, Metrics, World, backups::StorageProbe, prometheus::PrometheusWorld};
-use cetcd_gateway::{Gateway, service::Service};
+use cetcd_gateway::Gateway;
+use cetcd_service::Service;
 use cetcd_store::{Store, view::View};
 use tokio::{sync::oneshot, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};

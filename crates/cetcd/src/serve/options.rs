@@ -5,11 +5,11 @@ use std::path::Path;
 use anyhow::{Context, Result, bail};
 use cetcd_core::instance::Resources;
 use cetcd_etcd::versions::Versions;
-use cetcd_gateway::AuditOptions;
 use cetcd_runtime::{
     CommandLine,
     process::{self, AddressMode},
 };
+use cetcd_service::AuditOptions;
 
 use super::AUDIT_FILE;
 use crate::settings::Settings;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use anyhow::Result;
-use cetcd_gateway::{
+use cetcd_service::{
     Accounts, Credentials,
     accounts::{ROOT_ACCOUNT, keys},
 };
@@ -21,7 +21,7 @@ pub(super) async fn open_accounts(base: &Base, stop: &CancellationToken) -> Resu
     let owed = dir.join(CREDENTIALS_OWED_FILE);
     if keys::list_keys(store.as_ref()).await?.is_empty() {
         write_private(&owed, b"")?;
-        keys::ensure_root(store.as_ref(), sealer, base.clock.now()).await?;
+        keys::ensure_root(store.as_ref(), base.entropy.as_ref(), sealer, base.clock.now()).await?;
     }
     let accounts = Accounts::open(Arc::clone(store), sealer.clone(), stop.clone()).await?;
     if owed.exists() {

@@ -1,7 +1,7 @@
 //! What instances cost, and what becomes of those that are not paid for any more.
 
 use anyhow::{Result, bail};
-use cetcd_gateway::service::{Charging as Charges, Prices};
+use cetcd_service::{Charging as Charges, Prices};
 use jiff::SignedDuration;
 use serde::Deserialize;
 

@@ -1,7 +1,7 @@
 //! The web console.
 
 use anyhow::{Result, bail};
-use cetcd_gateway::service::KeyAccess;
+use cetcd_service::KeyAccess;
 use serde::Deserialize;
 
 /// The web console, and what the API does for it alone.

@@ -2,9 +2,8 @@
 use std::path::Path;
 
 use cetcd_core::window::Window;
+use cetcd_service::KeyAccess;
 use secrecy::ExposeSecret;
-
-use cetcd_gateway::service::KeyAccess;
 
 use super::*;
 

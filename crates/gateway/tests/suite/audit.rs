@@ -5,7 +5,8 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::{Behaviour, CLIENT, Rig, V3};
-use cetcd_gateway::{AuditOptions, Options};
+use cetcd_gateway::Options;
+use cetcd_service::AuditOptions;
 use serde_json::Value;
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;

@@ -4,8 +4,8 @@ use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::common::{Behaviour, CLIENT, Rig, V3};
-use cetcd_gateway::accounts::Refusal;
-use cetcd_gateway::{Caps, Options, Rights};
+use cetcd_gateway::{Caps, Options};
+use cetcd_service::{Rights, accounts::Refusal};
 use serde_json::json;
 
 const READ: &str = "DescribeEtcdQuota";

@@ -7,7 +7,8 @@ use std::time::Duration;
 
 use crate::common::{Answer, Behaviour, HOST, Rig, V1, V3};
 use bytes::Bytes;
-use cetcd_gateway::{Options, service::Discovery};
+use cetcd_gateway::Options;
+use cetcd_service::Discovery;
 use http::Request;
 use http_body_util::{BodyExt, Full};
 use hyper_util::rt::{TokioExecutor, TokioIo};

@@ -2,7 +2,6 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod abuse;
-mod accounts;
 mod audit;
 mod codes;
 mod common;

@@ -7,9 +7,9 @@ use std::time::Duration;
 use crate::common::{Rig, V3};
 use bytes::Bytes;
 use cetcd_core::{Instance, InstanceId, instance::Spec};
-use cetcd_gateway::accounts::Refusal;
-use cetcd_gateway::{Access, Context, EventStreams, Options, Rights};
+use cetcd_gateway::{EventStreams, Options};
 use cetcd_identity::{Named, Policy};
+use cetcd_service::{Access, Context, Rights, Tickets, accounts::Refusal};
 use cetcd_store::{Store, Txn, memory::MemoryStore, records, view::View};
 use http::{Request, StatusCode};
 use http_body_util::{BodyExt, Full};
@@ -24,10 +24,18 @@ const ACCOUNT: &str = "100000000001";
 const REGION: &str = "ap-guangzhou";
 const USER: &str = "100000000011";
 
+struct Random;
+
+impl cetcd_core::Entropy for Random {
+    fn fill(&self, bytes: &mut [u8]) {
+        rand::fill(bytes);
+    }
+}
+
 struct Server {
     address: SocketAddr,
     store: Arc<MemoryStore>,
-    streams: Arc<EventStreams>,
+    tickets: Arc<Tickets>,
     rights: Arc<Mutex<Rights>>,
     stop: CancellationToken,
     _stop: DropGuard,
@@ -43,11 +51,11 @@ impl Server {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let stop = CancellationToken::new();
-        let streams = EventStreams::new(view, stop.clone());
-        rig.gateway.serve_streams(Arc::clone(&streams));
+        let tickets = Arc::<Tickets>::default();
+        rig.gateway.serve_streams(EventStreams::new(view, Arc::clone(&tickets), stop.clone()));
         let token = stop.clone();
         tokio::spawn(async move { rig.gateway.serve(listener, None, token).await });
-        Self { address, store, streams, rights, _stop: stop.clone().drop_guard(), stop }
+        Self { address, store, tickets, rights, _stop: stop.clone().drop_guard(), stop }
     }
 
     /// A ticket as OpenEtcdEventStream gives it.
@@ -56,7 +64,7 @@ impl Server {
     }
 
     fn ticket_of(&self, user: &str) -> String {
-        self.streams.ticket(&context(ACCOUNT, user, Access::ROOT)).unwrap()
+        self.tickets.issue(&context(ACCOUNT, user, Access::ROOT), &Random).unwrap()
     }
 
     async fn get(&self, ticket: &str) -> http::Response<Incoming> {
@@ -154,7 +162,7 @@ async fn a_sub_user_learns_of_what_it_may_see_at_that_moment_and_of_nothing_when
     let server = Server::start().await;
     *server.rights.lock().unwrap() = Rights::Policies(only("etcd-aaaaaaaa"));
     let access = Access::by(cetcd_api::find("OpenEtcdEventStream").unwrap(), only("etcd-aaaaaaaa"));
-    let ticket = server.streams.ticket(&context(ACCOUNT, USER, access)).unwrap();
+    let ticket = server.tickets.issue(&context(ACCOUNT, USER, access), &Random).unwrap();
     let mut stream = server.get(&ticket).await.into_body();
     assert!(said(&mut stream).await.unwrap().contains("hello"));
     server.changes("etcd-bbbbbbbb", ACCOUNT, REGION).await;
@@ -226,7 +234,7 @@ async fn an_account_does_not_take_all_streams_whatever_many_users_it_has() {
             some => open.push(some),
         }
     }
-    let ticket = server.streams.ticket(&context("100000000002", USER, Access::ROOT)).unwrap();
+    let ticket = server.tickets.issue(&context("100000000002", USER, Access::ROOT), &Random).unwrap();
     assert_eq!(server.get(&ticket).await.status(), StatusCode::OK);
 }
 

@@ -6,6 +6,7 @@ mod etcd;
 mod issuer;
 mod members;
 mod places;
+mod service;
 mod store;
 mod time;
 
@@ -19,6 +20,7 @@ pub(crate) use endpoints::SimEndpoints;
 pub(crate) use etcd::{SimEtcd, VERSIONS};
 pub(crate) use issuer::{SimIssuer, shown, trusts};
 pub(crate) use members::SimMembers;
+pub(crate) use service::{KEPT_AFTER_EXPIRY, REGION, service};
 pub(crate) use store::SimStore;
 pub(crate) use time::{SimClock, SimEntropy, time_of};
 

@@ -14,7 +14,7 @@ use crate::{Fate, Flaw, Sim, sim::State};
 /// The simulated store.
 pub(crate) struct SimStore(pub Sim);
 
-const NEVER_WAITS: &str = "a store in memory answers at once";
+pub(super) const NEVER_WAITS: &str = "a store in memory answers at once";
 
 /// What a backend says that fails; whether it did anything is unknown.
 fn failed(_: &mut State) -> Error {

@@ -1,9 +1,9 @@
 //! Time and randomness by seed.
 
-use cetcd_core::{Clock, Entropy, clock::Boot};
+use cetcd_core::{Clock, Entropy, InstanceId, clock::Boot};
 use jiff::Timestamp;
 
-use crate::Sim;
+use crate::{Sim, sim::State};
 
 /// Tells the simulated time.
 pub(crate) struct SimClock(pub Sim);
@@ -32,7 +32,15 @@ impl Entropy for SimEntropy {
     fn fill(&self, bytes: &mut [u8]) {
         let mut state = self.0.state();
         for byte in bytes {
-            *byte = state.rng.draw().to_le_bytes()[0];
+            *byte = state.scripted.pop_front().unwrap_or_else(|| state.rng.draw().to_le_bytes()[0]);
         }
+    }
+}
+
+impl State {
+    /// Makes `id` the next instance ID that is drawn.
+    pub fn draw_next(&mut self, id: &InstanceId) {
+        let place = |letter: u8| if letter.is_ascii_digit() { letter - b'0' + 26 } else { letter - b'a' };
+        self.scripted = id.as_str().trim_start_matches("etcd-").bytes().map(place).collect();
     }
 }

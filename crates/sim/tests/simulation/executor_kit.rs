@@ -8,10 +8,7 @@ use std::{
 };
 
 use cetcd_core::{InstanceId, instance::Security};
-use cetcd_sim::{
-    Fate, Flaw, Schedule, Sim, Weather,
-    api::{self, Change, Wanted},
-};
+use cetcd_sim::{Change, Fate, Flaw, Schedule, Sim, Wanted, Weather};
 use futures::executor::block_on;
 use prometheus_client::{encoding::text::encode, registry::Registry};
 use serde_json::Value;
@@ -47,7 +44,7 @@ impl Life {
         let id = InstanceId::parse("etcd-kit00000").unwrap();
         let security = Security { https: true, client_cert_auth };
         let wanted = Wanted { id: Some(id.clone()), size, old: false, security, password: true, backup_seconds: 3600 };
-        assert!(block_on(api::create(&sim.world(), &wanted)).unwrap().is_some());
+        block_on(sim.client().create(&wanted)).unwrap();
         Self { schedule: Schedule::new(&sim), sim, id }
     }
 
@@ -62,7 +59,7 @@ impl Life {
     /// A world with one instance that was made, and a change of it that was accepted.
     fn begin_to_change(size: u8, change: &Change) -> Self {
         let life = Self::made(size);
-        assert!(block_on(api::change(&life.sim.world(), &life.id, change)).unwrap());
+        assert!(block_on(life.sim.client().change(&life.id, change)).unwrap());
         life
     }
 
@@ -72,7 +69,7 @@ impl Life {
         for change in changes {
             life.follow(Script::new());
             life.sim.set_weather(Weather::Calm);
-            assert!(block_on(api::change(&life.sim.world(), &life.id, change)).unwrap());
+            assert!(block_on(life.sim.client().change(&life.id, change)).unwrap());
         }
         // The passwords that it was given are in no memory any more.
         life.schedule.crash();
@@ -131,7 +128,7 @@ impl Life {
     fn begin_to_snapshot(size: u8) -> Self {
         let mut life = Self::made(size);
         life.schedule = life.schedule.keeping_backups();
-        assert!(block_on(api::snapshot(&life.sim.world(), &life.id, "s")).unwrap());
+        block_on(life.sim.client().snapshot(&life.id, "s")).unwrap();
         life
     }
 
@@ -143,14 +140,14 @@ impl Life {
         let schedule = Schedule::new(&life.sim);
         life.schedule = schedule;
         let change = Change::Restore("s".to_owned());
-        assert!(block_on(api::change(&life.sim.world(), &life.id, &change)).unwrap());
+        assert!(block_on(life.sim.client().change(&life.id, &change)).unwrap());
         life
     }
 
     /// A world with one instance that was made, and whose deletion was accepted.
     fn begin_to_end(size: u8) -> Self {
         let life = Self::made(size);
-        assert!(block_on(api::delete(&life.sim.world(), &life.id)).unwrap());
+        block_on(life.sim.client().delete(&life.id)).unwrap();
         life
     }
 
@@ -317,7 +314,7 @@ fn an_upgrade_to_a_version_that_never_serves_is_put_back_whatever_happens_to_any
     let start = {
         let life = Life::made(3);
         life.sim.break_newest_version();
-        assert!(block_on(api::change(&life.sim.world(), &life.id, &Change::Upgrade)).unwrap());
+        assert!(block_on(life.sim.client().change(&life.id, &Change::Upgrade)).unwrap());
         life
     };
     let (effects, end) = undisturbed(&start);
@@ -338,9 +335,9 @@ fn a_move_to_another_subnet_ends_the_same_whatever_happens_to_any_one_effect() {
     change_ends_alike(1, &Change::Move(vec![2]));
 }
 
-const ON: Change = Change::Auth { enabled: Some(true), password: true };
-const OFF: Change = Change::Auth { enabled: Some(false), password: false };
-const PASSWORD: Change = Change::Auth { enabled: None, password: true };
+const ON: Change = Change::Auth { enabled: Some(true), password: Some(1) };
+const OFF: Change = Change::Auth { enabled: Some(false), password: None };
+const PASSWORD: Change = Change::Auth { enabled: None, password: Some(2) };
 
 /// How changes of auth end, the last of them with every fault of any one effect, by certificate and by password.
 fn auth_ends_alike(changes: &[Change], auth: &str, password: Option<&str>) {
@@ -372,7 +369,7 @@ fn another_password_ends_the_same_whatever_happens_to_any_one_effect() {
 #[test]
 fn a_password_given_while_auth_is_off_is_that_of_root_once_it_is_on() {
     auth_ends_alike(&[PASSWORD], "off", None);
-    let on = Change::Auth { enabled: Some(true), password: false };
+    let on = Change::Auth { enabled: Some(true), password: None };
     auth_ends_alike(&[ON, OFF, PASSWORD, on], "on", Some("password-2"));
 }
 
@@ -519,12 +516,12 @@ fn the_kit_reaches_every_action() {
     let changes = [Change::Upgrade, Change::Resize(5), Change::Resize(3), ON, PASSWORD, OFF, Change::Rotate(0)];
     for change in changes {
         life.sim.set_weather(Weather::Calm);
-        assert!(block_on(api::change(&life.sim.world(), &life.id, &change)).unwrap());
+        assert!(block_on(life.sim.client().change(&life.id, &change)).unwrap());
         life.follow(Script::new());
     }
     life.sim.set_weather(Weather::Calm);
     let name = life.sim.snapshots(&life.id).first().cloned().unwrap();
-    assert!(block_on(api::change(&life.sim.world(), &life.id, &Change::Restore(name))).unwrap());
+    assert!(block_on(life.sim.client().change(&life.id, &Change::Restore(name))).unwrap());
     life.follow(Script::new());
     life.sim.lose_data(&life.id, 1);
     life.schedule.crash();
@@ -544,7 +541,7 @@ fn the_kit_reaches_every_action() {
     life.schedule.crash();
     life.follow(Script::new());
     life.sim.set_weather(Weather::Calm);
-    assert!(block_on(api::delete(&life.sim.world(), &life.id)).unwrap());
+    block_on(life.sim.client().delete(&life.id)).unwrap();
     life.follow(Script::new());
     let mut text = String::new();
     encode(&mut text, &registry).unwrap();

@@ -13,4 +13,5 @@ mod scenarios;
 mod services;
 mod storage;
 mod support;
+mod upkeep;
 mod watched;

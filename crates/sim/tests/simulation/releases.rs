@@ -1,10 +1,7 @@
 //! A new release that starts members otherwise restarts them a few instances at a time.
 
 use cetcd_core::{InstanceId, instance::Security};
-use cetcd_sim::{
-    Flaw, Schedule, Sim,
-    api::{self, Wanted},
-};
+use cetcd_sim::{Flaw, Schedule, Sim, Wanted};
 use futures::executor::block_on;
 
 /// Running instances of these sizes.
@@ -14,7 +11,7 @@ fn running(seed: u64, sizes: &[u8]) -> (Sim, Schedule, Vec<InstanceId>) {
     for size in sizes {
         let security = Security::default();
         let wanted = Wanted { id: None, size: *size, old: false, security, password: false, backup_seconds: 3600 };
-        ids.push(block_on(api::create(&sim.world(), &wanted)).unwrap().unwrap());
+        ids.push(block_on(sim.client().create(&wanted)).unwrap());
     }
     let mut schedule = Schedule::new(&sim);
     crate::support::go_on_until(&sim, &mut schedule, |_| sim.is_settled());

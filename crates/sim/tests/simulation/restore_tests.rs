@@ -18,10 +18,7 @@ use cetcd_core::{
     instance::Security,
 };
 use cetcd_runtime::{Error, Software};
-use cetcd_sim::{
-    Flaw, Schedule, Sim, Weather,
-    api::{self, Wanted},
-};
+use cetcd_sim::{Client, Flaw, Schedule, Sim, Wanted, Weather};
 use cetcd_store::{records, view::View};
 use futures::executor::block_on;
 use tokio::{
@@ -104,31 +101,31 @@ impl Software for Unresponsive {
 }
 
 /// An instance that was made, and the world that it is in.
-fn made() -> (World, InstanceId) {
+fn made() -> (World, Client, InstanceId) {
     let sim = Sim::new(5, Flaw::None, false);
     sim.set_weather(Weather::Calm);
     let id = InstanceId::parse("etcd-kit00000").unwrap();
     let security = Security { https: true, client_cert_auth: true };
     let wanted = Wanted { id: Some(id.clone()), size: 1, old: false, security, password: false, backup_seconds: 3600 };
-    assert!(block_on(api::create(&sim.world(), &wanted)).unwrap().is_some());
+    block_on(sim.client().create(&wanted)).unwrap();
     let mut schedule = Schedule::new(&sim);
     while !schedule.has_converged() {
         schedule.step();
     }
-    (sim.world(), id)
+    (sim.world(), sim.client(), id)
 }
 
 /// An instance with the snapshot `first`, whose restore test is due and will never end; and what reports its beginning.
-async fn with_endless_restore_test() -> (World, InstanceId, Arc<Notify>) {
-    let (mut world, id) = tokio::task::spawn_blocking(made).await.unwrap();
-    assert!(api::snapshot(&world, &id, "first").await.unwrap());
+async fn with_endless_restore_test() -> (World, Client, InstanceId, Arc<Notify>) {
+    let (mut world, client, id) = tokio::task::spawn_blocking(made).await.unwrap();
+    client.snapshot(&id, "first").await.unwrap();
     let mut backups = BackupController::new(world.clone(), id.clone());
     while state(&world, &id, "first").await != Some(SnapshotState::Done) {
         backups.reconcile().await.unwrap();
     }
     let begun = Arc::new(Notify::new());
     world.backups = Arc::new(Endless { of: Arc::clone(&world.backups), begun: Arc::clone(&begun) });
-    (world, id, begun)
+    (world, client, id, begun)
 }
 
 async fn state(world: &World, id: &InstanceId, name: &str) -> Option<SnapshotState> {
@@ -138,7 +135,7 @@ async fn state(world: &World, id: &InstanceId, name: &str) -> Option<SnapshotSta
 
 #[tokio::test]
 async fn a_restore_test_gives_way_to_a_snapshot_that_someone_asks_for() {
-    let (world, id, begun) = with_endless_restore_test().await;
+    let (world, client, id, begun) = with_endless_restore_test().await;
     let (changes, woken) = watch::channel(0);
     let mut controller = BackupController::new(world.clone(), id.clone()).woken_by(woken);
     let keeping = async {
@@ -149,7 +146,7 @@ async fn a_restore_test_gives_way_to_a_snapshot_that_someone_asks_for() {
     };
     let asking = async {
         begun.notified().await;
-        assert!(api::snapshot(&world, &id, "second").await.unwrap());
+        client.snapshot(&id, "second").await.unwrap();
         changes.send(1).unwrap();
     };
     tokio::join!(keeping, asking);
@@ -158,7 +155,7 @@ async fn a_restore_test_gives_way_to_a_snapshot_that_someone_asks_for() {
 
 #[tokio::test]
 async fn an_instance_is_not_gone_while_a_restore_test_of_it_runs() {
-    let (world, id, begun) = with_endless_restore_test().await;
+    let (world, client, id, begun) = with_endless_restore_test().await;
     // No change wakes it: only the deletion itself can end its restore test.
     let mut controller = BackupController::new(world.clone(), id.clone());
     let keeping = async {
@@ -169,7 +166,7 @@ async fn an_instance_is_not_gone_while_a_restore_test_of_it_runs() {
     };
     let deleting = async {
         begun.notified().await;
-        assert!(api::delete(&world, &id).await.unwrap());
+        client.delete(&id).await.unwrap();
         let mut reconciler = Reconciler::new(world.clone(), Metrics::default(), id.clone());
         while reconciler.reconcile().await.unwrap() != Reconciled::Gone {}
         world.slots.try_restore_test(&id).is_some()
@@ -184,7 +181,7 @@ async fn an_instance_is_not_gone_while_a_restore_test_of_it_runs() {
 /// Seconds from the start of the controller until a restore test that is due begins.
 #[expect(clippy::disallowed_methods, reason = "the time of the tests is paused")]
 async fn first_restore_test_after(software: Option<Arc<dyn Software>>) -> u64 {
-    let (mut world, _, begun) = with_endless_restore_test().await;
+    let (mut world, _, _, begun) = with_endless_restore_test().await;
     world.software = software.unwrap_or(world.software);
     let (view, follow) = View::follow(Arc::clone(&world.store)).await.unwrap();
     let controller = Controller::new(world, view, Metrics::default(), Options::default());

@@ -5,10 +5,7 @@ use cetcd_core::{
     backup::Snapshot,
     task::{Task, TaskKind, TaskState},
 };
-use cetcd_sim::{
-    Schedule, Sim,
-    api::{self, Change},
-};
+use cetcd_sim::{Change, Schedule, Sim};
 use cetcd_store::{
     Txn,
     records::{self, Record},
@@ -27,7 +24,7 @@ impl Life {
         let (sim, schedule, id) = crate::support::accepted(5, "etcd-kit00000", 3);
         let mut life = Self { schedule: schedule.keeping_backups(), sim, id };
         life.settle();
-        assert!(block_on(api::snapshot(&life.sim.world(), &life.id, "s")).unwrap());
+        block_on(life.sim.client().snapshot(&life.id, "s")).unwrap();
         life.settle();
         life
     }
@@ -44,7 +41,7 @@ impl Life {
     }
 
     fn ask_to_restore(&self) {
-        assert!(block_on(api::change(&self.sim.world(), &self.id, &Change::Restore("s".to_owned()))).unwrap());
+        assert!(block_on(self.sim.client().change(&self.id, &Change::Restore("s".to_owned()))).unwrap());
     }
 
     fn ask_to_delete(&self) {

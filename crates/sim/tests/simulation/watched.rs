@@ -5,10 +5,7 @@ use cetcd_core::{
     instance::{MonitorSettings, Security},
     prometheus::{Prometheus, PrometheusPhase, PrometheusStatus, Scraped},
 };
-use cetcd_sim::{
-    Flaw, Schedule, Sim,
-    api::{self, Wanted},
-};
+use cetcd_sim::{Flaw, Schedule, Sim, Wanted};
 use cetcd_store::{
     Txn,
     records::{self, Record},
@@ -31,7 +28,7 @@ impl Life {
         let security = Security::default();
         let wanted =
             Wanted { id: Some(id.clone()), size: 3, old: false, security, password: false, backup_seconds: 3600 };
-        assert!(block_on(api::create(&sim.world(), &wanted)).unwrap().is_some());
+        block_on(sim.client().create(&wanted)).unwrap();
         let mut life = Self { schedule: Schedule::new(&sim), sim, id };
         assert!(life.converges_on(1));
         life

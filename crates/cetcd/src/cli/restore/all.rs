@@ -14,7 +14,7 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_core::{Instance, task::TaskKind};
-use cetcd_gateway::{
+use cetcd_service::{
     Accounts, Credentials,
     accounts::{ROOT_ACCOUNT, keys},
 };

@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::Result;
 use cetcd_backup::ObjectStore;
 use cetcd_core::{Instance, Status};
-use cetcd_gateway::accounts::keys;
+use cetcd_service::accounts::keys;
 use cetcd_store::{
     Store,
     records::{self, INSTANCES},

@@ -7,7 +7,8 @@ use std::sync::{Arc, Mutex};
 
 use bytes::Bytes;
 use cetcd_api::{Action, Error as ApiError, actions, for_each_action};
-use cetcd_gateway::{Context, Credentials, Gateway, Handler, KeyPair, Options, Rights};
+use cetcd_gateway::{Gateway, Options};
+use cetcd_service::{Context, Credentials, Handler, KeyPair, Rights};
 use cetcd_signature::{tc3, v1};
 use cetcd_store::ManualClock;
 use http::{Request, Response};

@@ -1,10 +1,7 @@
 //! An instance to begin with, and what follows it until something is so.
 
 use cetcd_core::{InstanceId, instance::Security};
-use cetcd_sim::{
-    Flaw, Schedule, Sim,
-    api::{self, Wanted},
-};
+use cetcd_sim::{Flaw, Schedule, Sim, Wanted};
 use futures::executor::block_on;
 use serde_json::Value;
 
@@ -14,7 +11,7 @@ pub fn accepted(seed: u64, id: &str, size: u8) -> (Sim, Schedule, InstanceId) {
     let id = InstanceId::parse(id).unwrap();
     let security = Security::default();
     let wanted = Wanted { id: Some(id.clone()), size, old: false, security, password: false, backup_seconds: 3600 };
-    assert!(block_on(api::create(&sim.world(), &wanted)).unwrap().is_some());
+    block_on(sim.client().create(&wanted)).unwrap();
     (sim.clone(), Schedule::new(&sim), id)
 }
 

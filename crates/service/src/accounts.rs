@@ -1,0 +1,319 @@
+//! Who may call, and what it may do: accounts, their users, the users' key pairs and policies.
+//!
+//! An account owns resources. Its root user has the account's own number and may do everything; other users are
+//! sub-users, and may do what the policies attached to them and to their groups allow. A user has at most [`MAX_KEYS_PER_USER`] key pairs, so
+//! that one can be replaced while the other works. All of it is records of the metadata store under `auth/`, the secret
+//! keys sealed; [`keys`], [`users`], [`groups`], [`roles`] and [`policies`] change them, and [`Accounts`] is the view in memory that requests
+//! are checked against. Temporary key pairs ([`session`]) are no records.
+
+mod change;
+pub mod groups;
+pub mod keys;
+pub mod last_used;
+pub mod policies;
+mod record;
+pub mod roles;
+pub mod session;
+pub mod sources;
+pub mod users;
+
+use std::collections::HashMap;
+use std::net::IpAddr;
+use std::sync::{Arc, PoisonError, RwLock};
+use std::time::Duration;
+
+use cetcd_identity::Named;
+use cetcd_store::{Entry, EventKind, Store, seal::Sealer};
+use jiff::Timestamp;
+use secrecy::SecretString;
+use tokio_util::sync::CancellationToken;
+
+pub use keys::{KeyInfo, NewKey};
+use last_used::LastUsed;
+use record::{
+    ACCOUNT_PREFIX, AUTH_PREFIX, AccountRecord, Attached, GROUP_PREFIX, GroupRecord, KEY_PREFIX, KeyRecord,
+    POLICY_PREFIX, PROFILE_PREFIX, ProfileRecord, ROLE_PREFIX, RoleRecord,
+};
+pub use session::Session;
+pub use sources::{Refusal, Sources};
+
+use crate::Error;
+
+/// How many key pairs a user may have.
+pub const MAX_KEYS_PER_USER: usize = 2;
+
+/// The account that the first start makes.
+pub const ROOT_ACCOUNT: &str = "100000000001";
+
+/// How often a change that met another one is tried.
+const ATTEMPTS: usize = 16;
+
+/// A key pair as requests are checked against it. `Debug` does not show the secret.
+#[derive(Debug, Clone)]
+pub struct KeyPair {
+    /// The public half.
+    pub secret_id: Arc<str>,
+    /// The secret half.
+    pub secret_key: SecretString,
+    /// The account that the user belongs to.
+    pub account: Arc<str>,
+    /// The user whose key it is; the account's own number for the root user.
+    pub user: Arc<str>,
+    /// Whether it may be used.
+    pub enabled: bool,
+    /// What it stands for, where it is a temporary one.
+    pub session: Option<Arc<Session>>,
+}
+
+impl KeyPair {
+    /// Of a request that is not signed. Its limits are those of its address.
+    pub fn anonymous(source: IpAddr) -> Self {
+        Self {
+            secret_id: "".into(),
+            secret_key: SecretString::default(),
+            account: "".into(),
+            user: source.to_string().into(),
+            enabled: true,
+            session: None,
+        }
+    }
+}
+
+/// What a user may do.
+#[derive(Debug, Clone)]
+pub enum Rights {
+    /// Everything: it is the account's root user.
+    Root,
+    /// What these policies allow.
+    Policies(Vec<Arc<Named>>),
+    /// Nothing: the account's keys may not be used, or not from there.
+    Refused(Refusal),
+}
+
+/// Where the gateway looks a SecretId up. A lookup is made for every request and must not wait.
+pub trait Credentials: Send + Sync + 'static {
+    /// The key pair with this SecretId.
+    fn find(&self, secret_id: &str) -> Option<Arc<KeyPair>>;
+
+    /// The temporary key pair with this SecretId, which `token` has to be for. It may have ended.
+    fn temporary(&self, secret_id: &str, token: &str) -> Option<Arc<KeyPair>>;
+
+    /// What the user whose key it is may do at this moment, in a request from `source`.
+    fn rights(&self, pair: &KeyPair, source: IpAddr) -> Rights;
+
+    /// Takes note that a request was signed with it.
+    fn used(&self, _pair: &KeyPair, _now: Timestamp) {}
+}
+
+/// All accounts, in memory, kept up to date by the store's watch.
+pub struct Accounts {
+    store: Arc<dyn Store>,
+    sealer: Sealer,
+    known: RwLock<Known>,
+    last_used: LastUsed,
+}
+
+/// What the records say, by their keys.
+#[derive(Default)]
+struct Known {
+    /// The revision of the store that it shows.
+    revision: u64,
+    pairs: HashMap<String, Arc<KeyPair>>,
+    accounts: HashMap<String, AccountRecord>,
+    profiles: HashMap<String, ProfileRecord>,
+    groups: HashMap<String, GroupRecord>,
+    roles: HashMap<String, RoleRecord>,
+    policies: HashMap<String, Arc<Named>>,
+}
+
+impl std::fmt::Debug for Accounts {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        formatter.debug_struct("Accounts").finish_non_exhaustive()
+    }
+}
+
+impl Credentials for Accounts {
+    fn find(&self, secret_id: &str) -> Option<Arc<KeyPair>> {
+        self.known.read().unwrap_or_else(PoisonError::into_inner).pairs.get(&record::secret_id_key(secret_id)).cloned()
+    }
+
+    fn temporary(&self, secret_id: &str, token: &str) -> Option<Arc<KeyPair>> {
+        session::open(&self.sealer, secret_id, token, |issuer| self.find(issuer)).map(Arc::new)
+    }
+
+    fn rights(&self, pair: &KeyPair, source: IpAddr) -> Rights {
+        let Some((session, role)) = pair.session.as_ref().and_then(|session| Some((session, session.role.as_ref()?)))
+        else {
+            return self.rights_of(&pair.account, &pair.user, source);
+        };
+        // The user who took the role on may be of another account, which has to be good as well.
+        let taker = session.issuer.as_deref().map(|issuer| self.find(issuer));
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let taker = match taker {
+            Some(Some(taker)) => known.check(&taker.account, source),
+            Some(None) => Err(Refusal::Disabled),
+            // It came by a login elsewhere.
+            None => Ok(()),
+        };
+        if let Err(refusal) = taker.and_then(|()| known.check(&role.account, source)) {
+            return Rights::Refused(refusal);
+        }
+        let record = known.roles.get(&record::role_key(&role.account, role.id));
+        Rights::Policies(known.policies(&role.account, record.into_iter().flat_map(|role| &role.policies)))
+    }
+
+    fn used(&self, pair: &KeyPair, now: Timestamp) {
+        // A temporary one is over before the question comes up.
+        if pair.session.is_none() {
+            self.last_used.note(&self.store, &pair.secret_id, now);
+        }
+    }
+}
+
+impl Accounts {
+    /// What a user of an account may do at this moment, in a request from `source`.
+    pub(crate) fn rights_of(&self, account: &str, user: &str, source: IpAddr) -> Rights {
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        if let Err(refusal) = known.check(account, source) {
+            return Rights::Refused(refusal);
+        }
+        if user == account {
+            return Rights::Root;
+        }
+        let Some(profile) = known.profiles.get(&record::profile_key(account, user)) else {
+            return Rights::Policies(Vec::new());
+        };
+        let groups = profile.groups.iter().filter_map(|id| known.groups.get(&record::group_key(account, *id)));
+        let attached = groups.flat_map(|group| &group.policies).chain(&profile.policies);
+        Rights::Policies(known.policies(account, attached))
+    }
+
+    /// Reads all accounts and goes on following changes until `stop`; the task that follows ends by itself when the
+    /// store is closed.
+    pub async fn open(store: Arc<dyn Store>, sealer: Sealer, stop: CancellationToken) -> Result<Arc<Self>, Error> {
+        let accounts = Self::load(store, sealer).await?;
+        let follower = Arc::clone(&accounts);
+        tokio::spawn(stop.run_until_cancelled_owned(async move { follower.follow().await }));
+        Ok(accounts)
+    }
+
+    /// Reads all accounts once. Later changes show only after [`refresh`](Self::refresh).
+    pub async fn load(store: Arc<dyn Store>, sealer: Sealer) -> Result<Arc<Self>, Error> {
+        // A store that takes no changes is no reason not to serve everyone else.
+        if let Err(error) = users::adopt_all(store.as_ref()).await {
+            tracing::warn!(%error, "cannot migrate the users of an earlier release; their requests are denied until the next start");
+        }
+        let accounts = Arc::new(Self { store, sealer, known: RwLock::default(), last_used: LastUsed::default() });
+        accounts.refresh().await?;
+        Ok(accounts)
+    }
+
+    /// Reads everything again: what was written before this call shows from now on.
+    pub async fn refresh(&self) -> Result<(), Error> {
+        let range = self.store.range(AUTH_PREFIX).await?;
+        let mut read = Known { revision: range.revision, ..Known::default() };
+        for entry in &range.entries {
+            self.put(&mut read, entry);
+        }
+        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        if known.revision <= read.revision {
+            *known = read;
+        }
+        Ok(())
+    }
+
+    async fn follow(&self) {
+        const PAUSE: Duration = Duration::from_secs(1);
+        loop {
+            match self.apply_changes().await {
+                Ok(()) | Err(cetcd_store::Error::Closed) => return,
+                // Falling behind the store's history needs no pause: reading everything again catches up.
+                Err(cetcd_store::Error::Compacted { .. }) => {}
+                Err(error) => {
+                    tracing::warn!(%error, "the watch on the accounts failed; reloading all accounts");
+                    tokio::time::sleep(PAUSE).await;
+                }
+            }
+            while let Err(error) = self.refresh().await {
+                tracing::warn!(%error, "cannot read the accounts; retrying");
+                tokio::time::sleep(PAUSE).await;
+            }
+        }
+    }
+
+    /// Ends well only when the store is closed.
+    async fn apply_changes(&self) -> cetcd_store::Result<()> {
+        let from = self.known.read().unwrap_or_else(PoisonError::into_inner).revision + 1;
+        let mut watch = self.store.watch(AUTH_PREFIX, from).await?;
+        while let Some(event) = watch.next().await {
+            let event = event?;
+            let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+            // Of one transaction several events come, all with its revision; a refresh may have been quicker than them.
+            if event.revision < known.revision {
+                continue;
+            }
+            known.revision = event.revision;
+            known.remove(event.key());
+            if let EventKind::Put(entry) = &event.kind {
+                self.put(&mut known, entry);
+            }
+        }
+        Ok(())
+    }
+
+    /// Takes in a record. One that cannot be read takes its key, user or account out of use: what it was before may have
+    /// been revoked. A policy that cannot be read denies everything.
+    fn put(&self, known: &mut Known, entry: &Entry) {
+        let key = entry.key.clone();
+        let taken = if key.starts_with(KEY_PREFIX) {
+            KeyRecord::read(entry)
+                .and_then(|record| record.unseal(&self.sealer))
+                .map(|pair| drop(known.pairs.insert(key, Arc::new(pair))))
+        } else if key.starts_with(ACCOUNT_PREFIX) {
+            record::read(entry).map(|account| drop(known.accounts.insert(key, account)))
+        } else if key.starts_with(PROFILE_PREFIX) {
+            record::read(entry).map(|profile| drop(known.profiles.insert(key, profile)))
+        } else if key.starts_with(GROUP_PREFIX) {
+            record::read(entry).map(|group| drop(known.groups.insert(key, group)))
+        } else if key.starts_with(ROLE_PREFIX) {
+            record::read(entry).map(|role| drop(known.roles.insert(key, role)))
+        } else if key.starts_with(POLICY_PREFIX) {
+            let policy = record::read(entry).and_then(|record| policies::named(&record));
+            let unreadable = || Arc::new(Named::new(key.trim_start_matches(POLICY_PREFIX), None));
+            let taken = policy.as_ref().map_or_else(|_| unreadable(), Arc::clone);
+            known.policies.insert(key, taken);
+            policy.map(drop)
+        } else {
+            Ok(())
+        };
+        if let Err(error) = taken {
+            tracing::error!(%error, key = entry.key, "cannot load an account record");
+        }
+    }
+}
+
+impl Known {
+    /// Whether an account's keys may be used from there. A record that cannot be read is none, and opens nothing.
+    fn check(&self, account: &str, source: IpAddr) -> Result<(), Refusal> {
+        let found = self.accounts.get(&record::account_key(account)).filter(|found| !found.disabled);
+        found.ok_or(Refusal::Disabled)?.sources.check(source)
+    }
+
+    /// What is attached, ready to be evaluated. A policy that was deleted says nothing any more.
+    fn policies<'a>(&self, account: &str, attached: impl Iterator<Item = &'a Attached>) -> Vec<Arc<Named>> {
+        let find = |id| match policies::preset(id) {
+            Some(preset) => Some(preset),
+            None => self.policies.get(&record::policy_key(account, id)).cloned(),
+        };
+        attached.filter_map(|attached| find(attached.policy)).collect()
+    }
+
+    fn remove(&mut self, key: &str) {
+        self.pairs.remove(key);
+        self.accounts.remove(key);
+        self.profiles.remove(key);
+        self.groups.remove(key);
+        self.roles.remove(key);
+        self.policies.remove(key);
+    }
+}

@@ -1,0 +1,186 @@
+//! Making, listing, disabling and deleting key pairs, directly on the store: a running server follows by its watch.
+
+use cetcd_core::Entropy;
+use cetcd_store::{Compare, Entry, Store, Txn, seal::Sealer};
+use jiff::Timestamp;
+use secrecy::SecretString;
+
+use super::change::{attempt, change};
+use super::record::{
+    ACCOUNT_PREFIX, AccountRecord, KEY_PREFIX, KeyRecord, UserRecord, account_key, read, secret_id_key, user_key, write,
+};
+use super::{MAX_KEYS_PER_USER, ROOT_ACCOUNT, last_used};
+use crate::Error;
+
+/// A key pair just made. The secret is shown once, here: the store keeps it sealed.
+#[derive(Debug)]
+pub struct NewKey {
+    /// The public half: `AKID` and 32 letters and digits.
+    pub secret_id: String,
+    /// The secret half: 32 letters and digits.
+    pub secret_key: SecretString,
+    /// The account that the user belongs to.
+    pub account: String,
+    /// The user whose key it is.
+    pub user: String,
+}
+
+/// A key pair without its secret.
+#[derive(Debug, Clone, PartialEq, Eq, serde::Serialize)]
+pub struct KeyInfo {
+    /// The public half.
+    pub secret_id: String,
+    /// The account that the user belongs to.
+    pub account: String,
+    /// The user whose key it is.
+    pub user: String,
+    /// Whether it may be used.
+    pub enabled: bool,
+    /// When it was made.
+    pub created_at: Timestamp,
+}
+
+/// Makes the root account, its root user and a first key pair where the store has no account yet.
+pub async fn ensure_root(
+    store: &dyn Store,
+    entropy: &dyn Entropy,
+    sealer: &Sealer,
+    now: Timestamp,
+) -> Result<Option<NewKey>, Error> {
+    if !store.range(ACCOUNT_PREFIX).await?.entries.is_empty() {
+        return Ok(None);
+    }
+    let account = AccountRecord::new(ROOT_ACCOUNT, "", now);
+    put_account(store, entropy, sealer, &account).await
+}
+
+/// Stores a new account, its root user and a first key pair; `None` where there is one with that number.
+pub(super) async fn put_account(
+    store: &dyn Store,
+    entropy: &dyn Entropy,
+    sealer: &Sealer,
+    account: &AccountRecord,
+) -> Result<Option<NewKey>, Error> {
+    let (number, now) = (account.account.as_str(), account.created_at);
+    let new = generate(entropy, number, number);
+    let user = UserRecord {
+        account: number.to_owned(),
+        user: number.to_owned(),
+        secret_ids: vec![new.secret_id.clone()],
+        created_at: now,
+    };
+    let key = KeyRecord::new(sealer, &user, &new.secret_id, &new.secret_key, now);
+    let txn = Txn::new()
+        .when(Compare::absent(account_key(number)))
+        .put(account_key(number), write(account))
+        .put(user.key(), write(&user))
+        .put(secret_id_key(&new.secret_id), write(&key));
+    Ok(store.txn(txn).await?.succeeded.then_some(new))
+}
+
+/// Makes a key pair for a user, who may have at most [`MAX_KEYS_PER_USER`].
+pub async fn create_key(
+    store: &dyn Store,
+    entropy: &dyn Entropy,
+    sealer: &Sealer,
+    account: &str,
+    user: &str,
+    now: Timestamp,
+) -> Result<NewKey, Error> {
+    attempt(|| async {
+        let entry = store
+            .get(&user_key(account, user))
+            .await?
+            .ok_or_else(|| Error::NoSuchUser { account: account.to_owned(), user: user.to_owned() })?;
+        let mut record: UserRecord = read(&entry)?;
+        if record.secret_ids.len() >= MAX_KEYS_PER_USER {
+            return Err(Error::TooManyKeys { user: user.to_owned(), secret_ids: record.secret_ids.join(", ") });
+        }
+        let new = generate(entropy, account, user);
+        let key = KeyRecord::new(sealer, &record, &new.secret_id, &new.secret_key, now);
+        record.secret_ids.push(new.secret_id.clone());
+        let txn = Txn::new()
+            .when(Compare::mod_revision(&entry.key, entry.mod_revision))
+            .when(Compare::absent(secret_id_key(&new.secret_id)))
+            .put(&entry.key, write(&record))
+            .put(secret_id_key(&new.secret_id), write(&key));
+        Ok(store.txn(txn).await?.succeeded.then_some(new))
+    })
+    .await
+}
+
+/// Every key pair, sorted by account, user and age.
+pub async fn list_keys(store: &dyn Store) -> Result<Vec<KeyInfo>, Error> {
+    let range = store.range(KEY_PREFIX).await?;
+    let mut keys = range.entries.iter().map(info).collect::<Result<Vec<_>, _>>()?;
+    keys.sort_by(|one, other| {
+        let order = |key: &KeyInfo| (key.account.clone(), key.user.clone(), key.created_at, key.secret_id.clone());
+        order(one).cmp(&order(other))
+    });
+    Ok(keys)
+}
+
+/// The key pairs of a user, the oldest first.
+pub async fn list_keys_of(store: &dyn Store, account: &str, user: &str) -> Result<Vec<KeyInfo>, Error> {
+    // Users' numbers are digits, and only those can be part of a key.
+    let is_number = user.bytes().all(|byte| byte.is_ascii_digit());
+    let found = if is_number { store.get(&user_key(account, user)).await? } else { None };
+    found.ok_or_else(|| Error::NoSuchUser { account: account.to_owned(), user: user.to_owned() })?;
+    let mut keys = list_keys(store).await?;
+    keys.retain(|key| key.account == account && key.user == user);
+    Ok(keys)
+}
+
+/// Lets a key pair be used, or no longer. Doing it again is no error.
+pub async fn set_enabled(store: &dyn Store, secret_id: &str, enabled: bool) -> Result<(), Error> {
+    let (entry, _) = find(store, secret_id).await?;
+    let no_such_key = || Error::NoSuchKey { secret_id: secret_id.to_owned() };
+    change(store, &entry.key, no_such_key, |record: &mut KeyRecord| {
+        record.enabled = enabled;
+        Ok(())
+    })
+    .await
+}
+
+/// Deletes a key pair for good.
+pub async fn delete_key(store: &dyn Store, secret_id: &str) -> Result<(), Error> {
+    attempt(|| async {
+        let (entry, record) = find(store, secret_id).await?;
+        let txn = Txn::new().when(Compare::mod_revision(&entry.key, entry.mod_revision)).delete(&entry.key);
+        let mut txn = txn.delete(last_used::key(secret_id));
+        if let Some(user) = store.get(&user_key(&record.account, &record.user)).await? {
+            let mut owner: UserRecord = read(&user)?;
+            owner.secret_ids.retain(|id| id != secret_id);
+            txn = txn.when(Compare::mod_revision(&user.key, user.mod_revision)).put(&user.key, write(&owner));
+        }
+        Ok(store.txn(txn).await?.succeeded.then_some(()))
+    })
+    .await
+}
+
+async fn find(store: &dyn Store, secret_id: &str) -> Result<(Entry, KeyRecord), Error> {
+    let no_such_key = || Error::NoSuchKey { secret_id: secret_id.to_owned() };
+    // A name that cannot be one of ours is not worth a store error about the key's form.
+    if secret_id.is_empty() || !secret_id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
+        return Err(no_such_key());
+    }
+    let entry = store.get(&secret_id_key(secret_id)).await?.ok_or_else(no_such_key)?;
+    let record = KeyRecord::read(&entry)?;
+    Ok((entry, record))
+}
+
+fn info(entry: &Entry) -> Result<KeyInfo, Error> {
+    let KeyRecord { secret_id, account, user, enabled, created_at, .. } = KeyRecord::read(entry)?;
+    Ok(KeyInfo { secret_id, account, user, enabled, created_at })
+}
+
+fn generate(entropy: &dyn Entropy, account: &str, user: &str) -> NewKey {
+    let (secret_id, secret_key) = draw(entropy);
+    NewKey { secret_id, secret_key, account: account.to_owned(), user: user.to_owned() }
+}
+
+/// Draws both halves of a key pair.
+pub(super) fn draw(entropy: &dyn Entropy) -> (String, SecretString) {
+    let letters = || entropy.alphanumeric(32);
+    (format!("AKID{}", letters()), SecretString::from(letters()))
+}

@@ -1,0 +1,271 @@
+//! Policies and what they are attached to, directly on the store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, LazyLock};
+
+use cetcd_core::Entropy;
+use cetcd_identity::{Named, Policy, Preset};
+use cetcd_store::{Compare, Entry, Store, Txn};
+use jiff::Timestamp;
+
+use super::change::{attempt, unchanged};
+use super::record::{Attached, POLICY_PREFIX, PolicyRecord, account_key, policy_key, read, write};
+use super::users::{self, change_profile};
+use crate::Error;
+
+/// How many policies of its own an account may have.
+pub const MAX_POLICIES: usize = 1000;
+
+/// How many policies may be attached to a user or role.
+pub const MAX_ATTACHED: usize = 50;
+
+/// The IDs of an account's own policies begin here; those below are presets'.
+const FIRST_ID: u64 = 100_000;
+
+/// The presets with what they say, by ID.
+static PRESETS: LazyLock<BTreeMap<u64, (Preset, Arc<Named>)>> = LazyLock::new(|| {
+    let all = cetcd_identity::presets().into_iter();
+    // The tests of the presets read every document.
+    all.map(|preset| {
+        let named = Named::new(preset.name, Policy::parse(&preset.document).ok());
+        (preset.id, (preset, Arc::new(named)))
+    })
+    .collect()
+});
+
+/// A policy with its document.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct PolicyInfo {
+    /// Its ID.
+    pub id: u64,
+    /// Its name, which no other policy of the account has.
+    pub name: String,
+    /// What it is for.
+    pub description: String,
+    /// What it says, as it was written.
+    pub document: String,
+    /// When it was made and last changed; `None` for a preset.
+    pub written: Option<(Timestamp, Timestamp)>,
+}
+
+impl From<&Preset> for PolicyInfo {
+    fn from(preset: &Preset) -> Self {
+        let Preset { id, name, description, document } = preset.clone();
+        Self { id, name: name.to_owned(), description: description.to_owned(), document, written: None }
+    }
+}
+
+impl From<PolicyRecord> for PolicyInfo {
+    fn from(record: PolicyRecord) -> Self {
+        let PolicyRecord { id, name, description, document, created_at, updated_at, .. } = record;
+        Self { id, name, description, document, written: Some((created_at, updated_at)) }
+    }
+}
+
+impl PolicyInfo {
+    /// What CAM calls it: `User` where the account wrote it, `QCS` for a preset.
+    pub fn kind(&self) -> &'static str {
+        if self.written.is_some() { "User" } else { "QCS" }
+    }
+}
+
+/// What is to be changed about a policy; the rest stays.
+#[derive(Debug, Clone, Default)]
+pub struct PolicyChange {
+    /// Its name.
+    pub name: Option<String>,
+    /// What it is for.
+    pub description: Option<String>,
+    /// What it says.
+    pub document: Option<String>,
+}
+
+/// A preset, ready to be evaluated.
+pub(super) fn preset(id: u64) -> Option<Arc<Named>> {
+    PRESETS.get(&id).map(|(_, named)| Arc::clone(named))
+}
+
+/// A stored policy, ready to be evaluated.
+pub(super) fn named(record: &PolicyRecord) -> Result<Arc<Named>, Error> {
+    Ok(Arc::new(Named::new(record.name.as_str(), Some(Policy::parse(&record.document)?))))
+}
+
+/// The presets and the account's own policies, by ID.
+pub async fn list(store: &dyn Store, account: &str) -> Result<Vec<PolicyInfo>, Error> {
+    let range = store.range(&format!("{POLICY_PREFIX}{account}/")).await?;
+    let own = range.entries.iter().map(|entry| read::<PolicyRecord>(entry).map(PolicyInfo::from));
+    let mut all: Vec<_> = PRESETS.values().map(|(preset, _)| Ok(preset.into())).chain(own).collect::<Result<_, _>>()?;
+    all.sort_by_key(|policy| policy.id);
+    Ok(all)
+}
+
+/// One policy.
+pub async fn get(store: &dyn Store, account: &str, id: u64) -> Result<PolicyInfo, Error> {
+    match PRESETS.get(&id) {
+        Some((preset, _)) => Ok(preset.into()),
+        None => Ok(stored(store, account, id).await?.1.into()),
+    }
+}
+
+/// Writes a policy and returns its ID.
+pub async fn create(
+    store: &dyn Store,
+    entropy: &dyn Entropy,
+    account: &str,
+    name: &str,
+    description: &str,
+    document: &str,
+    now: Timestamp,
+) -> Result<u64, Error> {
+    Policy::parse(document)?.check(account)?;
+    attempt(|| async {
+        // Every policy that gets a name puts the account's record again: so two at once see each other's.
+        let alone = alone(store, account).await?;
+        let others = list(store, account).await?;
+        require_free(&others, name)?;
+        if others.len() - PRESETS.len() >= MAX_POLICIES {
+            return Err(Error::TooMany { what: "policies", most: MAX_POLICIES });
+        }
+        let record = PolicyRecord {
+            account: account.to_owned(),
+            id: entropy.number(FIRST_ID..1 << 31),
+            name: name.to_owned(),
+            description: description.to_owned(),
+            document: document.to_owned(),
+            created_at: now,
+            updated_at: now,
+        };
+        let txn = alone.when(Compare::absent(record.key())).put(record.key(), write(&record));
+        Ok(store.txn(txn).await?.succeeded.then_some(record.id))
+    })
+    .await
+}
+
+/// Changes a policy. What it says holds at once for everyone that it is attached to.
+pub async fn update(
+    store: &dyn Store,
+    account: &str,
+    id: u64,
+    change: &PolicyChange,
+    now: Timestamp,
+) -> Result<(), Error> {
+    if let Some(document) = &change.document {
+        Policy::parse(document)?.check(account)?;
+    }
+    attempt(|| async {
+        let alone = alone(store, account).await?;
+        let (entry, mut record) = stored(store, account, id).await?;
+        if let Some(name) = change.name.as_ref().filter(|name| **name != record.name) {
+            require_free(&list(store, account).await?, name)?;
+            record.name.clone_from(name);
+        }
+        record.description = change.description.clone().unwrap_or(record.description);
+        record.document = change.document.clone().unwrap_or(record.document);
+        record.updated_at = now;
+        let txn = alone.when(unchanged(&entry)).put(&entry.key, write(&record));
+        Ok(store.txn(txn).await?.succeeded.then_some(()))
+    })
+    .await
+}
+
+/// Deletes policies, all or none: what they allowed and denied ends at once for everyone that they are attached to.
+pub async fn delete(store: &dyn Store, account: &str, ids: &[u64]) -> Result<(), Error> {
+    let mut txn = Txn::new();
+    for id in ids.iter().collect::<BTreeSet<_>>() {
+        txn = txn.delete(stored(store, account, *id).await?.0.key);
+    }
+    // Whatever they say by now, they are to go.
+    store.txn(txn).await?;
+    Ok(())
+}
+
+/// Attaches a policy to a sub-user. Doing it again is no error.
+pub async fn attach(store: &dyn Store, account: &str, user: &str, id: u64, now: Timestamp) -> Result<(), Error> {
+    let present = present(store, account, id).await?;
+    change_profile(store, account, user, |profile| {
+        add(&mut profile.policies, &present, Attached { policy: id, at: now })
+    })
+    .await
+}
+
+/// The IDs of all policies that there are; an error where `id` is not among them.
+pub(super) async fn present(store: &dyn Store, account: &str, id: u64) -> Result<Vec<u64>, Error> {
+    let present: Vec<u64> = list(store, account).await?.iter().map(|policy| policy.id).collect();
+    if present.contains(&id) { Ok(present) } else { Err(Error::NoSuchPolicy { account: account.to_owned(), id }) }
+}
+
+/// What attached policies are, each with when it was attached. One that was deleted is attached no longer.
+pub(super) async fn described(
+    store: &dyn Store,
+    account: &str,
+    attached: &[(u64, Timestamp)],
+) -> Result<Vec<(PolicyInfo, Timestamp)>, Error> {
+    let all = list(store, account).await?;
+    let find = |id: &u64| all.iter().find(|policy| policy.id == *id).cloned();
+    Ok(attached.iter().filter_map(|(id, at)| Some((find(id)?, *at))).collect())
+}
+
+/// Adds a policy to those that are attached already. Those that are not `present` any more make room.
+pub(super) fn add(policies: &mut Vec<Attached>, present: &[u64], new: Attached) -> Result<(), Error> {
+    policies.retain(|attached| present.contains(&attached.policy));
+    if policies.iter().any(|attached| attached.policy == new.policy) {
+        return Ok(());
+    }
+    if policies.len() >= MAX_ATTACHED {
+        return Err(Error::TooMany { what: "attached policies", most: MAX_ATTACHED });
+    }
+    policies.push(new);
+    Ok(())
+}
+
+/// Takes a policy from a sub-user. Doing it again is no error.
+pub async fn detach(store: &dyn Store, account: &str, user: &str, id: u64) -> Result<(), Error> {
+    get(store, account, id).await?;
+    change_profile(store, account, user, |profile| {
+        profile.policies.retain(|attached| attached.policy != id);
+        Ok(())
+    })
+    .await
+}
+
+/// The policies attached to a sub-user, each with when it was.
+pub async fn attached(store: &dyn Store, account: &str, user: &str) -> Result<Vec<(PolicyInfo, Timestamp)>, Error> {
+    let found = users::get_user(store, account, user).await?;
+    described(store, account, &found.policies).await
+}
+
+/// The sub-users that a policy is attached to, each with when it was.
+pub async fn attached_to(
+    store: &dyn Store,
+    account: &str,
+    id: u64,
+) -> Result<Vec<(users::UserInfo, Timestamp)>, Error> {
+    get(store, account, id).await?;
+    let all = users::list_users(store, account).await?.into_iter();
+    let at = |user: &users::UserInfo| user.policies.iter().find(|(policy, _)| *policy == id).map(|(_, at)| *at);
+    Ok(all.filter_map(|user| at(&user).map(|at| (user, at))).collect())
+}
+
+/// A transaction that comes about only while no other user, policy or role of the account gets a name.
+pub(super) async fn alone(store: &dyn Store, account: &str) -> Result<Txn, Error> {
+    let no_such_account = || Error::NoSuchAccount { account: account.to_owned() };
+    let entry = store.get(&account_key(account)).await?.ok_or_else(no_such_account)?;
+    Ok(Txn::new().when(unchanged(&entry)).put(&entry.key, entry.value))
+}
+
+async fn stored(store: &dyn Store, account: &str, id: u64) -> Result<(Entry, PolicyRecord), Error> {
+    if let Some((preset, _)) = PRESETS.get(&id) {
+        return Err(Error::PresetPolicy { name: preset.name.to_owned() });
+    }
+    let no_such_policy = || Error::NoSuchPolicy { account: account.to_owned(), id };
+    let entry = store.get(&policy_key(account, id)).await?.ok_or_else(no_such_policy)?;
+    let record = read(&entry)?;
+    Ok((entry, record))
+}
+
+fn require_free(others: &[PolicyInfo], name: &str) -> Result<(), Error> {
+    match others.iter().find(|other| other.name == name) {
+        Some(other) => Err(Error::NameTaken { what: "policy", name: other.name.clone() }),
+        None => Ok(()),
+    }
+}

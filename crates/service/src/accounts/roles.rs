@@ -1,0 +1,211 @@
+//! Roles, directly on the store: what they may do, and who may take them on for a while.
+
+use cetcd_core::Entropy;
+use cetcd_identity::{Facts, Login, Trust};
+use cetcd_store::{Compare, Entry, Store, Txn};
+use jiff::Timestamp;
+
+use super::change::{attempt, change};
+use super::policies::{self, PolicyInfo, alone};
+use super::record::{Attached, ROLE_PREFIX, RoleRecord, dated, read, role_key, write};
+use crate::Error;
+
+/// How many roles an account may have.
+pub const MAX_ROLES: usize = 1000;
+
+/// A role.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct RoleInfo {
+    /// Its ID.
+    pub id: u64,
+    /// Its name, which no other role of the account has.
+    pub name: String,
+    /// What it is for.
+    pub description: String,
+    /// Who may take it on, as it was written.
+    pub trust: String,
+    /// How long one may have it at a time, in seconds.
+    pub session_seconds: u64,
+    /// When it was made.
+    pub created_at: Timestamp,
+    /// When who may take it on was last changed.
+    pub updated_at: Timestamp,
+}
+
+/// What a new role is to be.
+#[derive(Debug, Clone)]
+pub struct NewRole<'a> {
+    /// Its name.
+    pub name: &'a str,
+    /// What it is for.
+    pub description: &'a str,
+    /// Who may take it on.
+    pub trust: &'a str,
+    /// How long one may have it at a time, in seconds.
+    pub session_seconds: u64,
+}
+
+/// How a role is named: by its ID or by its name.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Which {
+    /// By its ID.
+    Id(u64),
+    /// By its name.
+    Name(String),
+}
+
+impl From<RoleRecord> for RoleInfo {
+    fn from(record: RoleRecord) -> Self {
+        let RoleRecord { id, name, description, trust, session_seconds, created_at, updated_at, .. } = record;
+        Self { id, name, description, trust, session_seconds, created_at, updated_at }
+    }
+}
+
+impl RoleInfo {
+    /// Whether a user of an account may take it on, as far as the role is concerned.
+    pub fn trusts(&self, account: &str, user: &str, facts: &Facts<'_>) -> bool {
+        Trust::parse(&self.trust).is_ok_and(|trust| trust.trusts(account, user, facts))
+    }
+
+    /// Whether the user of that login elsewhere may take it on.
+    pub fn trusts_login(&self, login: &Login<'_>, facts: &Facts<'_>) -> bool {
+        Trust::parse(&self.trust).is_ok_and(|trust| trust.trusts_login(login, facts))
+    }
+}
+
+/// Makes a role, which may do nothing until a policy is attached to it, and returns its ID.
+pub async fn create(
+    store: &dyn Store,
+    entropy: &dyn Entropy,
+    account: &str,
+    new: &NewRole<'_>,
+    now: Timestamp,
+) -> Result<u64, Error> {
+    Trust::parse(new.trust)?;
+    attempt(|| async {
+        let alone = alone(store, account).await?;
+        let others = list(store, account).await?;
+        if let Some(other) = others.iter().find(|other| other.name == new.name) {
+            return Err(Error::NameTaken { what: "role", name: other.name.clone() });
+        }
+        if others.len() >= MAX_ROLES {
+            return Err(Error::TooMany { what: "roles", most: MAX_ROLES });
+        }
+        let record = RoleRecord {
+            account: account.to_owned(),
+            id: entropy.number(1 << 32..1 << 52),
+            name: new.name.to_owned(),
+            description: new.description.to_owned(),
+            trust: new.trust.to_owned(),
+            session_seconds: new.session_seconds,
+            policies: Vec::new(),
+            created_at: now,
+            updated_at: now,
+        };
+        let txn = alone.when(Compare::absent(record.key())).put(record.key(), write(&record));
+        Ok(store.txn(txn).await?.succeeded.then_some(record.id))
+    })
+    .await
+}
+
+/// The roles of an account, the oldest first.
+pub async fn list(store: &dyn Store, account: &str) -> Result<Vec<RoleInfo>, Error> {
+    let mut roles: Vec<RoleInfo> = records(store, account).await?.into_iter().map(|(_, role)| role.into()).collect();
+    roles.sort_by_key(|role| (role.created_at, role.id));
+    Ok(roles)
+}
+
+/// One role.
+pub async fn get(store: &dyn Store, account: &str, which: &Which) -> Result<RoleInfo, Error> {
+    Ok(stored(store, account, which).await?.1.into())
+}
+
+/// Says anew who may take a role on. Sessions of it go on until their time is over.
+pub async fn set_trust(
+    store: &dyn Store,
+    account: &str,
+    which: &Which,
+    trust: &str,
+    now: Timestamp,
+) -> Result<(), Error> {
+    Trust::parse(trust)?;
+    change_role(store, account, which, |role| {
+        trust.clone_into(&mut role.trust);
+        role.updated_at = now;
+        Ok(())
+    })
+    .await
+}
+
+/// Deletes a role: its sessions may do nothing more.
+pub async fn delete(store: &dyn Store, account: &str, which: &Which) -> Result<(), Error> {
+    let (entry, _) = stored(store, account, which).await?;
+    store.txn(Txn::new().delete(&entry.key)).await?;
+    Ok(())
+}
+
+/// Attaches a policy to a role. Doing it again is no error.
+pub async fn attach(store: &dyn Store, account: &str, which: &Which, id: u64, now: Timestamp) -> Result<(), Error> {
+    let present = policies::present(store, account, id).await?;
+    change_role(store, account, which, |role| {
+        policies::add(&mut role.policies, &present, Attached { policy: id, at: now })
+    })
+    .await
+}
+
+/// Takes a policy from a role. Doing it again is no error.
+pub async fn detach(store: &dyn Store, account: &str, which: &Which, id: u64) -> Result<(), Error> {
+    policies::get(store, account, id).await?;
+    change_role(store, account, which, |role| {
+        role.policies.retain(|attached| attached.policy != id);
+        Ok(())
+    })
+    .await
+}
+
+/// The policies attached to a role, each with when it was.
+pub async fn attached(store: &dyn Store, account: &str, which: &Which) -> Result<Vec<(PolicyInfo, Timestamp)>, Error> {
+    let (_, role) = stored(store, account, which).await?;
+    policies::described(store, account, &dated(role.policies)).await
+}
+
+/// The roles that a policy is attached to, each with when it was.
+pub async fn with_policy(store: &dyn Store, account: &str, id: u64) -> Result<Vec<(RoleInfo, Timestamp)>, Error> {
+    let at = |role: &RoleRecord| role.policies.iter().find(|attached| attached.policy == id).map(|found| found.at);
+    let all = records(store, account).await?.into_iter();
+    Ok(all.filter_map(|(_, role)| at(&role).map(|at| (role.into(), at))).collect())
+}
+
+async fn change_role(
+    store: &dyn Store,
+    account: &str,
+    which: &Which,
+    edit: impl Fn(&mut RoleRecord) -> Result<(), Error>,
+) -> Result<(), Error> {
+    let (entry, _) = stored(store, account, which).await?;
+    change(store, &entry.key, || no_such_role(which), edit).await
+}
+
+async fn stored(store: &dyn Store, account: &str, which: &Which) -> Result<(Entry, RoleRecord), Error> {
+    let found = match which {
+        Which::Id(id) => match store.get(&role_key(account, *id)).await? {
+            Some(entry) => Some((entry.clone(), read(&entry)?)),
+            None => None,
+        },
+        Which::Name(name) => records(store, account).await?.into_iter().find(|(_, role)| role.name == *name),
+    };
+    found.ok_or_else(|| no_such_role(which))
+}
+
+fn no_such_role(which: &Which) -> Error {
+    let role = match which {
+        Which::Id(id) => id.to_string(),
+        Which::Name(name) => name.clone(),
+    };
+    Error::NoSuchRole { role }
+}
+
+async fn records(store: &dyn Store, account: &str) -> Result<Vec<(Entry, RoleRecord)>, Error> {
+    let entries = store.range(&format!("{ROLE_PREFIX}{account}/")).await?.entries.into_iter();
+    entries.map(|entry| read(&entry).map(|role| (entry, role))).collect()
+}

@@ -1,0 +1,132 @@
+//! Temporary key pairs, which may do a part of what their user may, or what a role may, until they end.
+//!
+//! Nothing of them is stored: the token that a client sends beside the key pair holds all there is to know, sealed for
+//! that one SecretId. They end with their time, with the key pair that asked for them, if one did, and with their user or role.
+
+use std::borrow::Cow;
+use std::sync::Arc;
+
+use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use cetcd_core::Entropy;
+use cetcd_identity::{Named, Policy};
+use cetcd_store::seal::Sealer;
+use jiff::Timestamp;
+use secrecy::{ExposeSecret, SecretString};
+use serde::{Deserialize, Serialize};
+use zeroize::Zeroizing;
+
+use super::KeyPair;
+use super::keys;
+
+/// What a temporary key pair stands for.
+#[derive(Debug)]
+pub struct Session {
+    /// The name that its user gave it.
+    pub name: String,
+    /// The SecretId of the key pair that asked for it; `None` where a login elsewhere did.
+    pub issuer: Option<Arc<str>>,
+    /// The role that was taken on; else it is the user's own.
+    pub role: Option<Role>,
+    /// What it may do at most, where that was said.
+    pub policy: Option<Arc<Named>>,
+    /// When it ends.
+    pub expires: Timestamp,
+}
+
+/// A role, as a token names it.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Role {
+    /// The account that it belongs to.
+    pub account: String,
+    /// Its ID.
+    pub id: u64,
+}
+
+/// What a new temporary key pair is to be.
+#[derive(Debug, Clone)]
+pub struct Wanted {
+    /// A name for it.
+    pub name: String,
+    /// The role to take on; `None` for the user's own rights.
+    pub role: Option<Role>,
+    /// What it may do at most, as a document.
+    pub policy: Option<String>,
+    /// When it ends.
+    pub expires: Timestamp,
+}
+
+/// A temporary key pair just made.
+#[derive(Debug)]
+pub struct NewSession {
+    /// The public half.
+    pub secret_id: String,
+    /// The secret half.
+    pub secret_key: SecretString,
+    /// What has to be sent with every request that it signs.
+    pub token: SecretString,
+}
+
+/// What is in a token.
+#[derive(Serialize, Deserialize)]
+struct Content<'a> {
+    secret_key: Cow<'a, str>,
+    issuer: Option<String>,
+    name: String,
+    role: Option<Role>,
+    policy: Option<String>,
+    expires: Timestamp,
+}
+
+/// What a token is sealed for: so it is worth nothing with another SecretId.
+fn context(secret_id: &str) -> String {
+    format!("auth/sessions/{secret_id}")
+}
+
+/// Makes a temporary key pair for the user whose key pair `issuer` is; without one it has to be for a role.
+pub fn issue(sealer: &Sealer, entropy: &dyn Entropy, issuer: Option<&str>, wanted: Wanted) -> NewSession {
+    let Wanted { name, role, policy, expires } = wanted;
+    let (secret_id, secret_key) = keys::draw(entropy);
+    let content = Content {
+        secret_key: secret_key.expose_secret().into(),
+        issuer: issuer.map(str::to_owned),
+        name,
+        role,
+        policy,
+        expires,
+    };
+    let content = serde_json::to_vec(&content).map(Zeroizing::new).expect("texts and a time are JSON");
+    let token = URL_SAFE_NO_PAD.encode(sealer.seal(&context(&secret_id), &content));
+    NewSession { secret_id, secret_key, token: token.into() }
+}
+
+/// The temporary key pair that a token is for; `find` looks for the one that asked for it.
+pub(super) fn open(
+    sealer: &Sealer,
+    secret_id: &str,
+    token: &str,
+    find: impl FnOnce(&str) -> Option<Arc<KeyPair>>,
+) -> Option<KeyPair> {
+    let bytes = URL_SAFE_NO_PAD.decode(token).ok()?;
+    let content = sealer.open(&context(secret_id), &bytes).ok()?;
+    let Content { secret_key, issuer, name, role, policy, expires } = serde_json::from_slice(&content).ok()?;
+    let issuer = match issuer {
+        Some(issuer) => Some(find(&issuer)?),
+        None => None,
+    };
+    let policy = policy.map(|policy| Arc::new(Named::new(format!("session {name}"), Policy::parse(&policy).ok())));
+    let (account, user) = match (&role, &issuer) {
+        (Some(role), _) => (role.account.as_str().into(), format!("{}:{name}", role.id).into()),
+        (None, Some(issuer)) => (Arc::clone(&issuer.account), Arc::clone(&issuer.user)),
+        (None, None) => return None,
+    };
+    let enabled = issuer.as_ref().is_none_or(|issuer| issuer.enabled);
+    let issuer = issuer.map(|issuer| Arc::clone(&issuer.secret_id));
+    Some(KeyPair {
+        secret_id: secret_id.into(),
+        secret_key: SecretString::from(secret_key.into_owned()),
+        account,
+        user,
+        enabled,
+        session: Some(Arc::new(Session { name, issuer, role, policy, expires })),
+    })
+}

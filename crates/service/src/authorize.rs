@@ -1,0 +1,205 @@
+//! The one place where it is decided whether a caller may do what it asks for.
+//!
+//! Every action declares its [`Target`]. Between the decoding of a request and its handler [`admit`] decides on the
+//! resource that the request names. Where it names none (a list, a task), the handler decides for each resource that it
+//! comes to, by [`Context::may`] or [`Context::require`]: the same decision by the same policies.
+
+use std::sync::Arc;
+
+use cetcd_api::{ActionInfo, Code, Error, Target};
+use cetcd_core::PrometheusId;
+use cetcd_identity::{Because, Decision, Facts, Named, Request, Resource, decide, decide_any};
+use jiff::Timestamp;
+use secrecy::SecretString;
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::Context;
+use crate::accounts::{Credentials, KeyPair, Refusal, Rights, Session};
+
+/// What the caller of one action may do.
+#[derive(Debug, Clone)]
+pub struct Access(Option<Limited>);
+
+#[derive(Debug, Clone)]
+struct Limited {
+    action: &'static ActionInfo,
+    /// The user's own; `None` where it is the root user, who may do everything.
+    policies: Option<Arc<[Arc<Named>]>>,
+    /// What a temporary key pair may do at most.
+    session: Option<Arc<Session>>,
+}
+
+impl Access {
+    /// The root user's: everything.
+    pub const ROOT: Self = Self(None);
+
+    /// What `policies` allow the caller of `action`.
+    pub fn by(action: &'static ActionInfo, policies: Vec<Arc<Named>>) -> Self {
+        Self(Some(Limited { action, policies: Some(policies.into()), session: None }))
+    }
+
+    /// What the caller of `action` may do with a key pair of a user with these rights.
+    pub fn of(action: &'static ActionInfo, rights: Rights, session: Option<&Arc<Session>>) -> Result<Self, Refusal> {
+        let policies = match rights {
+            Rights::Root if session.is_none() => return Ok(Self::ROOT),
+            Rights::Root => None,
+            Rights::Policies(policies) => Some(policies.into()),
+            Rights::Refused(refusal) => return Err(refusal),
+        };
+        Ok(Self(Some(Limited { action, policies, session: session.cloned() })))
+    }
+
+    /// The same caller's, now that its user has these rights.
+    fn renewed(&self, rights: Rights) -> Result<Self, Refusal> {
+        match (&self.0, rights) {
+            (Some(limited), rights) => Self::of(limited.action, rights, limited.session.as_ref()),
+            (None, Rights::Refused(refusal)) => Err(refusal),
+            // No policy is held against the root user.
+            (None, _) => Ok(Self::ROOT),
+        }
+    }
+
+    /// Whether it is the root user with a key pair of its own.
+    pub(crate) const fn is_root(&self) -> bool {
+        self.0.is_none()
+    }
+
+    /// What the caller's key pair stands for, where it is a temporary one.
+    pub(crate) fn session(&self) -> Option<&Arc<Session>> {
+        self.0.as_ref()?.session.as_ref()
+    }
+}
+
+impl Limited {
+    /// Everything that limits the caller has to allow it.
+    fn weigh(&self, decide: impl Fn(&[Arc<Named>]) -> Decision) -> Decision {
+        let mut decision = Decision::Allowed(Because::Root);
+        let session = self.session.as_ref().and_then(|session| session.policy.as_ref()).map(std::slice::from_ref);
+        for policies in self.policies.as_deref().into_iter().chain(session) {
+            decision = decide(policies);
+            if !decision.is_allowed() {
+                break;
+            }
+        }
+        decision
+    }
+}
+
+impl Context {
+    /// The same caller with the rights that it has `now`, or `None` if its key pair is no longer valid.
+    pub fn renewed(&self, credentials: &dyn Credentials, now: Timestamp) -> Option<Self> {
+        let session = self.access.session();
+        if session.is_some_and(|session| session.expires <= now) {
+            return None;
+        }
+        // A role that was taken on by a login elsewhere has no key pair behind it.
+        let secret_id = session.map_or(Some(&self.secret_id), |session| session.issuer.as_ref());
+        if let Some(secret_id) = secret_id {
+            credentials.find(secret_id).filter(|pair| pair.enabled)?;
+        }
+        // Of a role it is the role's rights that count, not those of the user who took it on.
+        let pair = KeyPair {
+            secret_id: Arc::clone(&self.secret_id),
+            secret_key: SecretString::default(),
+            account: Arc::clone(&self.account),
+            user: Arc::clone(&self.user),
+            enabled: true,
+            session: session.cloned(),
+        };
+        let access = self.access.renewed(credentials.rights(&pair, self.source_ip)).ok()?;
+        Some(Context { access, now, ..self.clone() })
+    }
+
+    /// The instance `id` as policies name it, for the request's account and region.
+    pub fn instance(&self, id: &str) -> Resource {
+        Resource::instance(&self.region, &self.account, id)
+    }
+
+    /// The Prometheus `id` as policies name it.
+    pub(crate) fn prometheus(&self, id: &str) -> Resource {
+        Resource::prometheus(&self.region, &self.account, id)
+    }
+
+    /// Whether the caller may do on `resource` what the request asks for.
+    pub fn may(&self, resource: &Resource) -> bool {
+        self.require(resource).is_ok()
+    }
+
+    /// The same, with an error that says what decided.
+    pub(crate) fn require(&self, resource: &Resource) -> Result<(), Error> {
+        let Some(limited) = &self.access.0 else { return Ok(()) };
+        match limited.weigh(|policies| decide(policies, &self.asked(limited.action), resource)) {
+            Decision::Allowed(_) => Ok(()),
+            Decision::Denied(because) => Err(refusal(limited.action, Some(resource), &because)),
+        }
+    }
+
+    /// The decision about a request that names the resource `id`, and the resource itself: `None` where it is about no
+    /// single one.
+    pub(crate) fn decision(&self, id: Option<&str>) -> (Option<Resource>, Decision) {
+        let Some(limited) = &self.access.0 else { return (None, Decision::Allowed(Because::Root)) };
+        let action = limited.action;
+        let asked = self.asked(action);
+        let resource = match (action.target, id) {
+            (Target::Caller, _) => return (None, Decision::Allowed(Because::Everyone)),
+            (Target::Each, None) => return (None, limited.weigh(|policies| decide_any(policies, &asked))),
+            (Target::Prometheus(_), id) => self.prometheus(id.unwrap_or_default()),
+            (Target::Each, Some(id)) if PrometheusId::parse(id).is_some() => self.prometheus(id),
+            (Target::Instance(_) | Target::Each, id) => self.instance(id.unwrap_or_default()),
+            (Target::NewInstance, _) => self.instance("*"),
+            (Target::Account, _) => Resource::everything(action.product.name(), &self.region, &self.account),
+        };
+        let decision = limited.weigh(|policies| decide(policies, &asked, &resource));
+        (Some(resource), decision)
+    }
+
+    /// The same about a request with these parameters, of which one may name the resource.
+    fn decision_about(&self, parameters: &Value) -> (Option<Resource>, Decision) {
+        let named = match self.access.0.as_ref().map(|limited| limited.action.target) {
+            Some(Target::Instance(parameter) | Target::Prometheus(parameter)) => parameters[parameter].as_str(),
+            _ => None,
+        };
+        self.decision(named)
+    }
+
+    /// What allowed a request with these parameters; `None` for the root user, whom nothing limits, and for a refusal.
+    pub(crate) fn allowed_by(&self, parameters: &Value) -> Option<String> {
+        self.access.0.as_ref()?;
+        match self.decision_about(parameters).1 {
+            Decision::Allowed(because) => Some(because.english()),
+            Decision::Denied(_) => None,
+        }
+    }
+
+    /// What conditions are held against.
+    pub(crate) fn facts(&self) -> Facts<'_> {
+        Facts { ip: self.source_ip, now: self.now, region: &self.region }
+    }
+
+    fn asked(&self, action: &'static ActionInfo) -> Request<'_> {
+        Request { service: action.product.name(), action: action.name, facts: self.facts() }
+    }
+}
+
+/// Decides whether a decoded request may reach its handler.
+pub(crate) fn admit(context: &Context, request: &impl Serialize) -> Result<(), Error> {
+    let Some(Limited { action, .. }) = &context.access.0 else { return Ok(()) };
+    let parameters = serde_json::to_value(request).unwrap_or_default();
+    match context.decision_about(&parameters) {
+        (_, Decision::Allowed(_)) => Ok(()),
+        (resource, Decision::Denied(because)) => Err(refusal(action, resource.as_ref(), &because)),
+    }
+}
+
+fn refusal(action: &ActionInfo, resource: Option<&Resource>, because: &Because) -> Error {
+    let cam = Code::UnauthorizedOperationCamNoAuth;
+    let code = if action.error_codes.contains(&cam) { cam } else { Code::AuthFailureUnauthorizedOperation };
+    let (service, name) = (action.product.name(), action.name);
+    let on = |word: &str| resource.map(|resource| format!("{word}`{resource}`")).unwrap_or_default();
+    Error::new(
+        code,
+        format!("You are not authorized to perform `{service}:{name}`{}: {}.", on(" on "), because.english()),
+        format!("您没有权限执行 `{service}:{name}`{}：{}。", on("，资源 "), because.chinese()),
+    )
+}

@@ -1,0 +1,31 @@
+//! Changes of one instance take their turns here: side by side all but one would lose the race for its record, and one
+//! that always loses would be refused in the end.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, PoisonError, Weak},
+};
+
+use tokio::sync::OwnedMutexGuard;
+
+/// One queue for each instance that is being changed, by its ID as requests name it.
+#[derive(Debug, Default)]
+pub struct Queues(Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>);
+
+impl Queues {
+    /// Waits until all requests that came before are done with `id`. First come, first served.
+    pub(crate) async fn enter(&self, id: &str) -> OwnedMutexGuard<()> {
+        self.of(id).lock_owned().await
+    }
+
+    fn of(&self, id: &str) -> Arc<tokio::sync::Mutex<()>> {
+        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(queue) = all.get(id).and_then(Weak::upgrade) {
+            return queue;
+        }
+        all.retain(|_, queue| queue.strong_count() > 0);
+        let queue = Arc::default();
+        all.insert(id.to_owned(), Arc::downgrade(&queue));
+        queue
+    }
+}

@@ -1,0 +1,63 @@
+//! What a handler knows about a request beside its parameters.
+
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use cetcd_api::Language;
+use cetcd_core::reason::Reason;
+use jiff::Timestamp;
+use uuid::Uuid;
+
+use crate::{Access, Service};
+
+/// Who asks, for which region, when. Cheap to clone.
+#[derive(Debug, Clone)]
+pub struct Context {
+    /// What the answer carries as `RequestId`.
+    pub request_id: Uuid,
+    /// The account that owns what the request makes and sees.
+    pub account: Arc<str>,
+    /// The user who signed; the account's own number for the root user.
+    pub user: Arc<str>,
+    /// The key that signed.
+    pub secret_id: Arc<str>,
+    /// What the user may do.
+    pub access: Access,
+    /// One of the regions served; empty only where the action needs none and none was sent.
+    pub region: Arc<str>,
+    /// The language of messages.
+    pub language: Language,
+    /// Where the request came from.
+    pub source_ip: IpAddr,
+    /// When it came. Handlers use this rather than a clock.
+    pub now: Timestamp,
+}
+
+impl Context {
+    /// What a reason says in the language of the request.
+    pub(crate) fn text(&self, reason: &Reason) -> String {
+        match self.language {
+            Language::En => reason.english(),
+            Language::Zh => reason.chinese(),
+        }
+    }
+}
+
+impl Service {
+    /// The context of a request that the service makes by itself, as the root user of `account`.
+    pub(crate) fn as_root(&self, account: &str, region: &str, now: Timestamp) -> Context {
+        let mut random = [0; 16];
+        self.entropy.fill(&mut random);
+        Context {
+            request_id: uuid::Builder::from_random_bytes(random).into_uuid(),
+            account: account.into(),
+            user: account.into(),
+            secret_id: "".into(),
+            access: Access::ROOT,
+            region: region.into(),
+            language: Language::En,
+            source_ip: std::net::Ipv4Addr::LOCALHOST.into(),
+            now,
+        }
+    }
+}

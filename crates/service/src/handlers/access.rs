@@ -1,0 +1,91 @@
+//! CAM and STS: users, their keys and policies, and who is asking. The records are the accounts' own; every change shows
+//! with the next request.
+
+mod groups;
+mod keys;
+mod policies;
+mod roles;
+mod sts;
+mod test;
+mod users;
+
+use cetcd_api::{Code, Error};
+use cetcd_store::Store;
+use jiff::Timestamp;
+
+use crate::{Context, Service, changes::commit::store_error};
+
+/// The length of a page where the request names none.
+const PAGE: u64 = 20;
+
+impl Service {
+    fn records(&self) -> &dyn Store {
+        self.store.as_ref()
+    }
+
+    /// The outcome of a change, once requests are held against it.
+    async fn changed<T>(&self, outcome: Result<T, crate::Error>) -> Result<T, Error> {
+        let outcome = outcome.map_err(refusal)?;
+        // It is stored, and followed in any case: a store that fails now only makes the next request a moment early.
+        if let Err(error) = self.accounts.refresh().await {
+            tracing::warn!(%error, "saved an account change but could not reload the accounts; the change may take effect late");
+        }
+        Ok(outcome)
+    }
+}
+
+/// What a failure of the accounts is to a caller.
+fn refusal(error: crate::Error) -> Error {
+    use crate::Error as Failed;
+    let (code, zh) = match &error {
+        Failed::Store(error) => return store_error("read or write the accounts", error),
+        Failed::Policy(error) => return Error::new(Code::InvalidParameterValue, error.english(), error.chinese()),
+        Failed::NoSuchAccount { account } => (Code::ResourceNotFound, format!("账号 `{account}` 不存在")),
+        Failed::NoSuchUser { user, .. } => (Code::ResourceNotFound, format!("子用户 `{user}` 不存在")),
+        Failed::NoSuchRole { role } => (Code::ResourceNotFound, format!("角色 `{role}` 不存在")),
+        Failed::NoSuchGroup { id } => (Code::ResourceNotFound, format!("用户组 `{id}` 不存在")),
+        Failed::NoSuchPolicy { id, .. } => (Code::ResourceNotFound, format!("策略 `{id}` 不存在")),
+        Failed::NoSuchKey { secret_id } => (Code::ResourceNotFound, format!("密钥 `{secret_id}` 不存在")),
+        Failed::PresetPolicy { name } => {
+            (Code::OperationDenied, format!("`{name}` 是预设策略，不能修改，请创建自定义策略"))
+        }
+        Failed::NameTaken { name, .. } => (Code::ResourceInUse, format!("名称 `{name}` 已被使用，请更换名称")),
+        Failed::TooMany { most, .. } => (Code::LimitExceeded, format!("数量已达上限 {most}，请先移除一个")),
+        Failed::TooManyKeys { user, .. } => {
+            (Code::LimitExceeded, format!("子用户 `{user}` 的密钥已达两个的上限，请先删除一个"))
+        }
+        Failed::Conflict => (Code::ResourceInUse, "该变更与其他并发变更冲突，请重试".to_owned()),
+        _ => {
+            tracing::error!(%error, "an account operation failed");
+            return Error::internal();
+        }
+    };
+    let english = error.to_string();
+    let mut letters = english.chars();
+    let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
+    Error::new(code, format!("{first}{}.", letters.as_str()), format!("{zh}。"))
+}
+
+/// A time as CAM writes it, in UTC.
+fn time(at: Timestamp) -> String {
+    at.strftime("%Y-%m-%d %H:%M:%S").to_string()
+}
+
+/// The number of an account or a user. All are digits, fewer than 2⁶⁴ has.
+fn uin(number: &str) -> u64 {
+    number.parse().unwrap_or_default()
+}
+
+/// The user that a request is about: the caller where it names none.
+fn target(context: &Context, uin: Option<u64>) -> String {
+    uin.map_or_else(|| context.user.to_string(), |uin| uin.to_string())
+}
+
+/// A page of a list, with the length of the whole.
+fn page<T>(all: Vec<T>, page: Option<u64>, length: Option<u64>) -> (u64, Vec<T>) {
+    let (page, length) = (page.unwrap_or(1), length.unwrap_or(PAGE));
+    let number = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
+    let total = all.len() as u64;
+    let skipped = page.saturating_sub(1).saturating_mul(length);
+    (total, all.into_iter().skip(number(skipped)).take(number(length)).collect())
+}

@@ -1,0 +1,126 @@
+//! Key pairs of the account's users.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        CreateAccessKey, CreateAccessKeyRequest, CreateAccessKeyResponse, DeleteAccessKey, DeleteAccessKeyRequest,
+        DeleteAccessKeyResponse, GetSecurityLastUsed, GetSecurityLastUsedRequest, GetSecurityLastUsedResponse,
+        ListAccessKeys, ListAccessKeysRequest, ListAccessKeysResponse, UpdateAccessKey, UpdateAccessKeyRequest,
+        UpdateAccessKeyResponse,
+    },
+    structures::{AccessKey, AccessKeyDetail, SecretIdLastUsed},
+};
+use secrecy::ExposeSecret;
+
+use super::{refusal, target, time};
+use crate::accounts::{KeyInfo, keys, last_used::last_used};
+use crate::{Context, Handler, Service};
+
+const ACTIVE: &str = "Active";
+
+impl Handler<CreateAccessKey> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: CreateAccessKeyRequest,
+    ) -> Result<CreateAccessKeyResponse, Error> {
+        let user = target(context, request.target_uin);
+        spare_the_root_user(context, &user)?;
+        let made =
+            keys::create_key(self.records(), self.entropy.as_ref(), &self.sealer, &context.account, &user, context.now)
+                .await;
+        let key = self.changed(made).await?;
+        Ok(CreateAccessKeyResponse {
+            access_key: AccessKeyDetail {
+                access_key_id: key.secret_id,
+                secret_access_key: key.secret_key.expose_secret().to_owned(),
+                status: ACTIVE.to_owned(),
+                create_time: time(context.now),
+            },
+        })
+    }
+}
+
+impl Handler<DeleteAccessKey> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DeleteAccessKeyRequest,
+    ) -> Result<DeleteAccessKeyResponse, Error> {
+        let key = self.key_of(context, request.target_uin, &request.access_key_id).await?;
+        self.changed(keys::delete_key(self.records(), &key.secret_id).await).await?;
+        Ok(DeleteAccessKeyResponse {})
+    }
+}
+
+impl Handler<UpdateAccessKey> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: UpdateAccessKeyRequest,
+    ) -> Result<UpdateAccessKeyResponse, Error> {
+        let key = self.key_of(context, request.target_uin, &request.access_key_id).await?;
+        self.changed(keys::set_enabled(self.records(), &key.secret_id, request.status == ACTIVE).await).await?;
+        Ok(UpdateAccessKeyResponse {})
+    }
+}
+
+impl Handler<ListAccessKeys> for Service {
+    async fn handle(&self, context: &Context, request: ListAccessKeysRequest) -> Result<ListAccessKeysResponse, Error> {
+        let user = target(context, request.target_uin);
+        let all = keys::list_keys_of(self.records(), &context.account, &user).await.map_err(refusal)?;
+        let shown = |key: KeyInfo| AccessKey {
+            access_key_id: key.secret_id,
+            status: if key.enabled { ACTIVE } else { "Inactive" }.to_owned(),
+            create_time: time(key.created_at),
+        };
+        Ok(ListAccessKeysResponse { access_keys: Some(all.into_iter().map(shown).collect()) })
+    }
+}
+
+impl Handler<GetSecurityLastUsed> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: GetSecurityLastUsedRequest,
+    ) -> Result<GetSecurityLastUsedResponse, Error> {
+        let known = keys::list_keys(self.records()).await.map_err(refusal)?;
+        let mut rows = Vec::new();
+        for secret_id in request.secret_id_list {
+            if !known.iter().any(|key| key.secret_id == secret_id && *key.account == *context.account) {
+                return Err(refusal(crate::Error::NoSuchKey { secret_id }));
+            }
+            let at = last_used(self.records(), &secret_id).await.map_err(refusal)?;
+            rows.push(SecretIdLastUsed {
+                secret_id,
+                last_used_date: at.map(|at| at.strftime("%Y-%m-%d").to_string()).unwrap_or_default(),
+                last_secret_used_date: at.and_then(|at| u64::try_from(at.as_second()).ok()).unwrap_or_default(),
+            });
+        }
+        Ok(GetSecurityLastUsedResponse { secret_id_last_used_rows: Some(rows) })
+    }
+}
+
+impl Service {
+    /// The key pair that a change is about, where it is the user's that the request names.
+    async fn key_of(&self, context: &Context, uin: Option<u64>, secret_id: &str) -> Result<KeyInfo, Error> {
+        let user = target(context, uin);
+        spare_the_root_user(context, &user)?;
+        let all = keys::list_keys_of(self.records(), &context.account, &user).await.map_err(refusal)?;
+        let found = all.into_iter().find(|key| key.secret_id == secret_id);
+        found.ok_or_else(|| refusal(crate::Error::NoSuchKey { secret_id: secret_id.to_owned() }))
+    }
+}
+
+/// A user who could make a key for the root user could do everything, whatever its own policies say. A temporary key pair of the
+/// root user is limited, too.
+fn spare_the_root_user(context: &Context, user: &str) -> Result<(), Error> {
+    if *user != *context.account || context.access.is_root() {
+        return Ok(());
+    }
+    Err(Error::new(
+        Code::OperationDenied,
+        "Only the root user can change the root user's key pairs.",
+        "主账号的密钥只能由主账号自行管理。",
+    ))
+}

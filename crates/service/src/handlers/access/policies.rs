@@ -1,0 +1,235 @@
+//! Policies, and which users they are attached to.
+
+use std::collections::HashMap;
+
+use cetcd_api::{
+    Error,
+    actions::{
+        AttachUserPolicy, AttachUserPolicyRequest, AttachUserPolicyResponse, CreatePolicy, CreatePolicyRequest,
+        CreatePolicyResponse, DeletePolicy, DeletePolicyRequest, DeletePolicyResponse, DetachUserPolicy,
+        DetachUserPolicyRequest, DetachUserPolicyResponse, GetPolicy, GetPolicyRequest, GetPolicyResponse,
+        ListAttachedUserPolicies, ListAttachedUserPoliciesRequest, ListAttachedUserPoliciesResponse,
+        ListEntitiesForPolicy, ListEntitiesForPolicyRequest, ListEntitiesForPolicyResponse, ListPolicies,
+        ListPoliciesRequest, ListPoliciesResponse, UpdatePolicy, UpdatePolicyRequest, UpdatePolicyResponse,
+    },
+    structures::{AttachEntityOfPolicy, AttachPolicyInfo, StrategyInfo},
+};
+
+use jiff::Timestamp;
+
+use super::{page, refusal, time, uin};
+use crate::accounts::{
+    groups,
+    policies::{self, PolicyChange, PolicyInfo},
+    roles, users,
+};
+use crate::{Context, Handler, Service};
+
+/// Policies are written as documents, not put together in a console.
+pub(super) const CREATE_MODE: u64 = 2;
+
+/// What CAM calls the kinds of what a policy can be attached to.
+const USER: u64 = 1;
+const GROUP: u64 = 2;
+const ROLE: u64 = 3;
+
+/// What CAM calls a policy of the account's own, or a preset.
+fn kind(policy: &PolicyInfo) -> u64 {
+    if policy.written.is_some() { 1 } else { 2 }
+}
+
+/// When it was made and last changed; a preset was always there.
+fn times(policy: &PolicyInfo) -> [String; 2] {
+    policy.written.map(|(made, changed)| [time(made), time(changed)]).unwrap_or_default()
+}
+
+impl Handler<CreatePolicy> for Service {
+    async fn handle(&self, context: &Context, request: CreatePolicyRequest) -> Result<CreatePolicyResponse, Error> {
+        let (name, description) = (&request.policy_name, request.description.unwrap_or_default());
+        let document = &request.policy_document;
+        let made = policies::create(
+            self.records(),
+            self.entropy.as_ref(),
+            &context.account,
+            name,
+            &description,
+            document,
+            context.now,
+        )
+        .await;
+        Ok(CreatePolicyResponse { policy_id: self.changed(made).await? })
+    }
+}
+
+impl Handler<UpdatePolicy> for Service {
+    async fn handle(&self, context: &Context, request: UpdatePolicyRequest) -> Result<UpdatePolicyResponse, Error> {
+        let (id, name) = match (request.policy_id, request.policy_name) {
+            (Some(id), name) => (id, name),
+            (None, name) => (self.policy_id(context, None, name).await?, None),
+        };
+        let change = PolicyChange { name, description: request.description, document: request.policy_document };
+        self.changed(policies::update(self.records(), &context.account, id, &change, context.now).await).await?;
+        Ok(UpdatePolicyResponse { policy_id: id })
+    }
+}
+
+impl Handler<DeletePolicy> for Service {
+    async fn handle(&self, context: &Context, request: DeletePolicyRequest) -> Result<DeletePolicyResponse, Error> {
+        let deleted = policies::delete(self.records(), &context.account, &request.policy_id).await;
+        self.changed(deleted).await?;
+        Ok(DeletePolicyResponse {})
+    }
+}
+
+impl Handler<GetPolicy> for Service {
+    async fn handle(&self, context: &Context, request: GetPolicyRequest) -> Result<GetPolicyResponse, Error> {
+        let policy = policies::get(self.records(), &context.account, request.policy_id).await.map_err(refusal)?;
+        let ([add_time, update_time], kind) = (times(&policy), kind(&policy));
+        Ok(GetPolicyResponse {
+            policy_name: policy.name,
+            description: policy.description,
+            kind,
+            add_time,
+            update_time,
+            policy_document: policy.document,
+        })
+    }
+}
+
+impl Handler<ListPolicies> for Service {
+    async fn handle(&self, context: &Context, request: ListPoliciesRequest) -> Result<ListPoliciesResponse, Error> {
+        let mut all = policies::list(self.records(), &context.account).await.map_err(refusal)?;
+        let keyword = request.keyword.unwrap_or_default();
+        all.retain(|policy| {
+            policy.name.contains(&keyword)
+                && match request.scope.as_deref() {
+                    Some("QCS") => policy.written.is_none(),
+                    Some("Local") => policy.written.is_some(),
+                    _ => true,
+                }
+        });
+        let mut attachments: HashMap<u64, u64> = HashMap::new();
+        for user in users::list_users(self.records(), &context.account).await.map_err(refusal)? {
+            user.policies.iter().for_each(|(id, _)| *attachments.entry(*id).or_default() += 1);
+        }
+        let (total_num, page) = page(all, request.page, request.rp);
+        let shown = |policy: PolicyInfo| {
+            let ([add_time, update_time], kind) = (times(&policy), kind(&policy));
+            StrategyInfo {
+                policy_id: policy.id,
+                policy_name: policy.name,
+                add_time,
+                kind,
+                description: policy.description,
+                create_mode: CREATE_MODE,
+                attachments: attachments.get(&policy.id).copied().unwrap_or_default(),
+                update_time,
+            }
+        };
+        Ok(ListPoliciesResponse { total_num, list: Some(page.into_iter().map(shown).collect()) })
+    }
+}
+
+impl Handler<AttachUserPolicy> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AttachUserPolicyRequest,
+    ) -> Result<AttachUserPolicyResponse, Error> {
+        let (account, user) = (&context.account, request.attach_uin.to_string());
+        let attached = policies::attach(self.records(), account, &user, request.policy_id, context.now).await;
+        self.changed(attached).await?;
+        Ok(AttachUserPolicyResponse {})
+    }
+}
+
+impl Handler<DetachUserPolicy> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DetachUserPolicyRequest,
+    ) -> Result<DetachUserPolicyResponse, Error> {
+        let user = request.detach_uin.to_string();
+        let detached = policies::detach(self.records(), &context.account, &user, request.policy_id).await;
+        self.changed(detached).await?;
+        Ok(DetachUserPolicyResponse {})
+    }
+}
+
+impl Handler<ListAttachedUserPolicies> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ListAttachedUserPoliciesRequest,
+    ) -> Result<ListAttachedUserPoliciesResponse, Error> {
+        let user = request.target_uin.to_string();
+        let all = policies::attached(self.records(), &context.account, &user).await.map_err(refusal)?;
+        let (total_num, page) = page(all, request.page, request.rp);
+        Ok(ListAttachedUserPoliciesResponse { total_num, list: Some(page.into_iter().map(attached).collect()) })
+    }
+}
+
+impl Handler<ListEntitiesForPolicy> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ListEntitiesForPolicyRequest,
+    ) -> Result<ListEntitiesForPolicyResponse, Error> {
+        let (store, account, id) = (self.records(), &context.account, request.policy_id);
+        let users = policies::attached_to(store, account, id).await.map_err(refusal)?;
+        let users = users.into_iter().map(|(user, at)| entity(USER, user.user, user.name, at));
+        let roles = roles::with_policy(store, account, id).await.map_err(refusal)?;
+        let roles = roles.into_iter().map(|(role, at)| entity(ROLE, role.id.to_string(), role.name, at));
+        let groups = groups::with_policy(store, account, id).await.map_err(refusal)?;
+        let groups = groups.into_iter().map(|(group, at)| entity(GROUP, group.id.to_string(), group.name, at));
+        let kind = match request.entity_filter.as_deref() {
+            Some("User") => Some(USER),
+            Some("Group") => Some(GROUP),
+            Some("Role") => Some(ROLE),
+            _ => None,
+        };
+        let all = users.chain(groups).chain(roles);
+        let all = all.filter(|entity| kind.is_none_or(|kind| entity.related_type == kind)).collect();
+        let (total_num, page) = page(all, request.page, request.rp);
+        Ok(ListEntitiesForPolicyResponse { total_num, list: Some(page) })
+    }
+}
+
+fn entity(related_type: u64, id: String, name: String, at: Timestamp) -> AttachEntityOfPolicy {
+    let uin = if related_type == USER { uin(&id) } else { 0 };
+    AttachEntityOfPolicy { id, name, uin, related_type, attachment_time: time(at) }
+}
+
+/// A policy that is attached to a user or group, with when it was.
+pub(super) fn attached((policy, at): (PolicyInfo, Timestamp)) -> AttachPolicyInfo {
+    AttachPolicyInfo {
+        policy_id: policy.id,
+        add_time: time(at),
+        create_mode: CREATE_MODE,
+        policy_type: policy.kind().to_owned(),
+        policy_name: policy.name,
+        remark: policy.description,
+    }
+}
+
+impl Service {
+    /// The policy that a request names by its ID or by its name.
+    pub(super) async fn policy_id(
+        &self,
+        context: &Context,
+        id: Option<u64>,
+        name: Option<String>,
+    ) -> Result<u64, Error> {
+        match (id, name.filter(|name| !name.is_empty())) {
+            (Some(id), _) => Ok(id),
+            (None, Some(name)) => {
+                let all = policies::list(self.records(), &context.account).await.map_err(refusal)?;
+                let found = all.into_iter().find(|policy| policy.name == name);
+                found.map(|policy| policy.id).ok_or_else(|| {
+                    Error::wrong_value(&name, "PolicyName").expected("the name of an existing policy", "已有策略的名称")
+                })
+            }
+            (None, None) => Err(Error::missing_parameter("PolicyId")),
+        }
+    }
+}

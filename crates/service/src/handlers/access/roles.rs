@@ -1,0 +1,155 @@
+//! Roles and their policies.
+
+use cetcd_api::{
+    Error,
+    actions::{
+        AttachRolePolicy, AttachRolePolicyRequest, AttachRolePolicyResponse, CreateRole, CreateRoleRequest,
+        CreateRoleResponse, DeleteRole, DeleteRoleRequest, DeleteRoleResponse, DescribeRoleList,
+        DescribeRoleListRequest, DescribeRoleListResponse, DetachRolePolicy, DetachRolePolicyRequest,
+        DetachRolePolicyResponse, GetRole, GetRoleRequest, GetRoleResponse, ListAttachedRolePolicies,
+        ListAttachedRolePoliciesRequest, ListAttachedRolePoliciesResponse, UpdateAssumeRolePolicy,
+        UpdateAssumeRolePolicyRequest, UpdateAssumeRolePolicyResponse,
+    },
+    structures::{AttachedPolicyOfRole, RoleInfo},
+};
+
+use super::{page, policies::CREATE_MODE, refusal, time};
+use crate::accounts::{
+    policies::PolicyInfo,
+    roles::{self, NewRole, Which},
+};
+use crate::{Context, Handler, Service};
+
+/// How long one may have a role at a time where its creation does not say, in seconds.
+const SESSION_SECONDS: u64 = 7200;
+
+impl Handler<CreateRole> for Service {
+    async fn handle(&self, context: &Context, request: CreateRoleRequest) -> Result<CreateRoleResponse, Error> {
+        let new = NewRole {
+            name: &request.role_name,
+            description: request.description.as_deref().unwrap_or_default(),
+            trust: &request.policy_document,
+            session_seconds: request.session_duration.unwrap_or(SESSION_SECONDS),
+        };
+        let id = self
+            .changed(roles::create(self.records(), self.entropy.as_ref(), &context.account, &new, context.now).await)
+            .await?;
+        Ok(CreateRoleResponse { role_id: id.to_string() })
+    }
+}
+
+impl Handler<DeleteRole> for Service {
+    async fn handle(&self, context: &Context, request: DeleteRoleRequest) -> Result<DeleteRoleResponse, Error> {
+        let role = which("RoleId", request.role_id, request.role_name)?;
+        self.changed(roles::delete(self.records(), &context.account, &role).await).await?;
+        Ok(DeleteRoleResponse {})
+    }
+}
+
+impl Handler<GetRole> for Service {
+    async fn handle(&self, context: &Context, request: GetRoleRequest) -> Result<GetRoleResponse, Error> {
+        let role = which("RoleId", request.role_id, request.role_name)?;
+        let role = roles::get(self.records(), &context.account, &role).await.map_err(refusal)?;
+        Ok(GetRoleResponse { role_info: shown(context, role) })
+    }
+}
+
+impl Handler<DescribeRoleList> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeRoleListRequest,
+    ) -> Result<DescribeRoleListResponse, Error> {
+        let all = roles::list(self.records(), &context.account).await.map_err(refusal)?;
+        let (total_num, page) = page(all, Some(request.page), Some(request.rp));
+        let list = page.into_iter().map(|role| shown(context, role)).collect();
+        Ok(DescribeRoleListResponse { list: Some(list), total_num })
+    }
+}
+
+impl Handler<UpdateAssumeRolePolicy> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: UpdateAssumeRolePolicyRequest,
+    ) -> Result<UpdateAssumeRolePolicyResponse, Error> {
+        let role = which("RoleId", request.role_id, request.role_name)?;
+        let (account, document) = (&context.account, &request.policy_document);
+        self.changed(roles::set_trust(self.records(), account, &role, document, context.now).await).await?;
+        Ok(UpdateAssumeRolePolicyResponse {})
+    }
+}
+
+impl Handler<AttachRolePolicy> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AttachRolePolicyRequest,
+    ) -> Result<AttachRolePolicyResponse, Error> {
+        let role = which("AttachRoleId", request.attach_role_id, request.attach_role_name)?;
+        let policy = self.policy_id(context, request.policy_id, request.policy_name).await?;
+        self.changed(roles::attach(self.records(), &context.account, &role, policy, context.now).await).await?;
+        Ok(AttachRolePolicyResponse {})
+    }
+}
+
+impl Handler<DetachRolePolicy> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DetachRolePolicyRequest,
+    ) -> Result<DetachRolePolicyResponse, Error> {
+        let role = which("DetachRoleId", request.detach_role_id, request.detach_role_name)?;
+        let policy = self.policy_id(context, request.policy_id, request.policy_name).await?;
+        self.changed(roles::detach(self.records(), &context.account, &role, policy).await).await?;
+        Ok(DetachRolePolicyResponse {})
+    }
+}
+
+impl Handler<ListAttachedRolePolicies> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ListAttachedRolePoliciesRequest,
+    ) -> Result<ListAttachedRolePoliciesResponse, Error> {
+        let role = which("RoleId", request.role_id, request.role_name)?;
+        let attached = roles::attached(self.records(), &context.account, &role).await.map_err(refusal)?;
+        let (total_num, page) = page(attached, Some(request.page), Some(request.rp));
+        let shown = |(policy, at): (PolicyInfo, _)| AttachedPolicyOfRole {
+            policy_id: policy.id,
+            add_time: time(at),
+            policy_type: policy.kind().to_owned(),
+            create_mode: CREATE_MODE,
+            policy_name: policy.name,
+            description: policy.description,
+        };
+        Ok(ListAttachedRolePoliciesResponse { list: Some(page.into_iter().map(shown).collect()), total_num })
+    }
+}
+
+/// The role that a request names by its ID or by its name; `parameter` is the one of the ID.
+fn which(parameter: &str, id: Option<String>, name: Option<String>) -> Result<Which, Error> {
+    match (id.filter(|id| !id.is_empty()), name.filter(|name| !name.is_empty())) {
+        (Some(id), _) => id
+            .parse()
+            .map(Which::Id)
+            .map_err(|_| Error::wrong_value(&id, parameter).expected("a numeric role ID", "数字形式的角色 ID")),
+        (None, Some(name)) => Ok(Which::Name(name)),
+        (None, None) => Err(Error::missing_parameter(parameter)),
+    }
+}
+
+fn shown(context: &Context, role: roles::RoleInfo) -> RoleInfo {
+    RoleInfo {
+        role_id: role.id.to_string(),
+        role_arn: format!("qcs::cam::uin/{}:roleName/{}", context.account, role.name),
+        role_name: role.name,
+        policy_document: role.trust,
+        description: role.description,
+        add_time: time(role.created_at),
+        update_time: time(role.updated_at),
+        console_login: 0,
+        role_type: "user".to_owned(),
+        session_duration: role.session_seconds,
+    }
+}

@@ -1,0 +1,268 @@
+//! STS: who is asking, and temporary key pairs.
+
+use std::sync::Arc;
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        AssumeRole, AssumeRoleRequest, AssumeRoleResponse, AssumeRoleWithWebIdentity, AssumeRoleWithWebIdentityRequest,
+        AssumeRoleWithWebIdentityResponse, GetCallerIdentity, GetCallerIdentityRequest, GetCallerIdentityResponse,
+        GetFederationToken, GetFederationTokenRequest, GetFederationTokenResponse,
+    },
+    structures::Credentials,
+};
+use cetcd_identity::{Login, Policy};
+use jiff::{SignedDuration, Timestamp};
+use percent_encoding::percent_decode_str;
+use secrecy::ExposeSecret;
+
+use super::refusal;
+use crate::accounts::{
+    roles::{self, Which},
+    session::{self, Role, Wanted},
+};
+use crate::{Context, Credentials as _, Handler, Service};
+
+/// How a time is written, in UTC.
+const TIME: &str = "%Y-%m-%dT%H:%M:%SZ";
+
+/// How long a temporary key pair is good where the request does not say, in seconds.
+const DURATION: u64 = 1800;
+
+/// The same at most, for the root user.
+const LONGEST_OF_ROOT: u64 = 7200;
+
+/// The longest policy of a session, in bytes: it travels with every request.
+const MAX_POLICY_BYTES: usize = 2048;
+
+impl Handler<GetCallerIdentity> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        _request: GetCallerIdentityRequest,
+    ) -> Result<GetCallerIdentityResponse, Error> {
+        let (account, user) = (&context.account, &context.user);
+        let own = |user_id: String| (format!("qcs::cam:{account}:uin/{user}"), user_id, user.to_string(), "CAMUser");
+        let (arn, user_id, principal_id, kind) = match context.access.session() {
+            None => own(user.to_string()),
+            Some(session) => match &session.role {
+                None => {
+                    let arn = format!("qcs::sts:{account}:federated-user/{user}");
+                    (arn, format!("{user}:{}", session.name), user.to_string(), "CAMUser")
+                }
+                Some(role) => {
+                    let taker = session.issuer.as_deref().and_then(|issuer| self.accounts.find(issuer));
+                    let taker = taker.map(|pair| pair.user.to_string());
+                    let arn = format!("qcs::sts:{account}:assumed-role/{}", role.id);
+                    (arn, user.to_string(), taker.unwrap_or_default(), "CAMRole")
+                }
+            },
+        };
+        let (account_id, kind) = (account.to_string(), kind.to_owned());
+        Ok(GetCallerIdentityResponse { arn, account_id, user_id, principal_id, kind })
+    }
+}
+
+impl Handler<GetFederationToken> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: GetFederationTokenRequest,
+    ) -> Result<GetFederationTokenResponse, Error> {
+        require_lasting_key(context)?;
+        let seconds = request.duration_seconds.unwrap_or(DURATION);
+        if context.access.is_root() && seconds > LONGEST_OF_ROOT {
+            return Err(Error::wrong_value(seconds, "DurationSeconds").expected(
+                format!("at most {LONGEST_OF_ROOT} for the root user"),
+                format!("不大于 {LONGEST_OF_ROOT}（主账号的上限）"),
+            ));
+        }
+        let policy = Some(document(&context.account, &request.policy)?);
+        let (credentials, expires) = self.session(context, request.name, None, policy, seconds);
+        Ok(GetFederationTokenResponse {
+            credentials,
+            expired_time: u64::try_from(expires.as_second()).unwrap_or_default(),
+            expiration: expires.strftime(TIME).to_string(),
+        })
+    }
+}
+
+impl Handler<AssumeRole> for Service {
+    /// A role that does not trust the caller is answered like one that does not exist.
+    async fn handle(&self, context: &Context, request: AssumeRoleRequest) -> Result<AssumeRoleResponse, Error> {
+        require_lasting_key(context)?;
+        let arn = &request.role_arn;
+        let (account, which) = named(arn).ok_or_else(|| malformed_arn(arn))?;
+        let found = match roles::get(self.records(), account, &which).await {
+            Err(crate::Error::NoSuchRole { .. }) => None,
+            found => Some(found.map_err(refusal)?),
+        };
+        let role = found.filter(|role| role.trusts(&context.account, &context.user, &context.facts()));
+        let role = role.ok_or_else(|| no_such_role(arn))?;
+        let seconds = request.duration_seconds.unwrap_or(role.session_seconds);
+        if seconds > role.session_seconds {
+            return Err(session_too_long(seconds, role.session_seconds));
+        }
+        let policy = request.policy.filter(|policy| !policy.is_empty());
+        let policy = policy.map(|policy| document(account, &policy)).transpose()?;
+        let role = Role { account: account.to_owned(), id: role.id };
+        let (credentials, expires) = self.session(context, request.role_session_name, Some(role), policy, seconds);
+        let expiration = expires.strftime(TIME).to_string();
+        Ok(AssumeRoleResponse { credentials, expired_time: expires.as_second(), expiration })
+    }
+}
+
+impl Handler<AssumeRoleWithWebIdentity> for Service {
+    /// Who asks is said by the token alone, whoever signed the request.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AssumeRoleWithWebIdentityRequest,
+    ) -> Result<AssumeRoleWithWebIdentityResponse, Error> {
+        let arn = &request.role_arn;
+        let (account, which) = named(arn).ok_or_else(|| malformed_arn(arn))?;
+        let (logins, provider, now) = (Arc::clone(&self.logins), request.provider_id.clone(), context.now);
+        let verifying = tokio::task::spawn_blocking(move || logins.verify(&provider, &request.web_identity_token, now));
+        let claims = verifying.await.map_err(|_| Error::internal())?.map_err(untrusted)?;
+        let login = Login {
+            provider: &request.provider_id,
+            issuer: &claims.issuer,
+            subject: &claims.subject,
+            audiences: &claims.audiences,
+        };
+        let found = match roles::get(self.records(), account, &which).await {
+            Err(crate::Error::NoSuchRole { .. }) => None,
+            found => Some(found.map_err(refusal)?),
+        };
+        let role = found.filter(|role| role.trusts_login(&login, &context.facts()));
+        let role = role.ok_or_else(|| no_such_role(arn))?;
+        let wanted = request.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
+        let seconds = wanted.unwrap_or(role.session_seconds);
+        if seconds > role.session_seconds {
+            return Err(session_too_long(seconds, role.session_seconds));
+        }
+        tracing::info!(
+            role = arn,
+            subject = claims.subject,
+            issuer = claims.issuer,
+            "assuming a role with an OIDC token"
+        );
+        let role = Role { account: account.to_owned(), id: role.id };
+        let anonymous = Context { secret_id: "".into(), ..context.clone() };
+        let (credentials, expires) = self.session(&anonymous, request.role_session_name, Some(role), None, seconds);
+        Ok(AssumeRoleWithWebIdentityResponse {
+            expired_time: u64::try_from(expires.as_second()).unwrap_or_default(),
+            expiration: expires.strftime(TIME).to_string(),
+            credentials,
+        })
+    }
+}
+
+/// What a token that proves nothing is to a caller.
+fn untrusted(error: cetcd_oidc::Error) -> Error {
+    use cetcd_oidc::Error as Failed;
+    let (code, zh) = match &error {
+        Failed::UnknownProvider(name) => (
+            Code::InvalidParameterValue,
+            format!("身份提供商 `{name}` 未配置，请使用服务配置 `identity.providers` 中的名称"),
+        ),
+        Failed::Unreachable { url, .. } => {
+            tracing::warn!(%error, "cannot verify an OIDC token");
+            (Code::ResourceUnavailable, format!("无法从 {url} 读取身份提供商的配置或密钥，请稍后重试"))
+        }
+        Failed::Refused(reason) => (Code::AuthFailureTokenFailure, format!("身份提供商的 token 被拒绝：{reason}")),
+    };
+    let text = error.to_string();
+    let mut letters = text.chars();
+    let first = letters.next().map(|first| first.to_uppercase().to_string()).unwrap_or_default();
+    Error::new(code, format!("{first}{}.", letters.as_str()), format!("{zh}。"))
+}
+
+fn malformed_arn(arn: &str) -> Error {
+    Error::wrong_value(arn, "RoleArn").expected(
+        "`qcs::cam::uin/ACCOUNT:roleName/NAME` or `qcs::cam::uin/ACCOUNT:role/ID`",
+        "`qcs::cam::uin/ACCOUNT:roleName/NAME` 或 `qcs::cam::uin/ACCOUNT:role/ID`",
+    )
+}
+
+fn session_too_long(seconds: u64, most: u64) -> Error {
+    Error::wrong_value(seconds, "DurationSeconds").expected(
+        format!("at most {most}, the maximum session duration of the role"),
+        format!("不大于 {most}（该角色的最长会话时长）"),
+    )
+}
+
+fn no_such_role(arn: &str) -> Error {
+    Error::new(
+        Code::ResourceNotFound,
+        format!(
+            "The role `{arn}` does not exist, or its trust policy does not allow the caller. The role's account can change the trust policy with UpdateAssumeRolePolicy."
+        ),
+        format!(
+            "角色 `{arn}` 不存在，或其信任策略不允许当前调用者。角色所属账号可通过 UpdateAssumeRolePolicy 修改信任策略。"
+        ),
+    )
+}
+
+impl Service {
+    /// A temporary key pair, and when it ends.
+    fn session(
+        &self,
+        context: &Context,
+        name: String,
+        role: Option<Role>,
+        policy: Option<String>,
+        seconds: u64,
+    ) -> (Credentials, Timestamp) {
+        let issuer = Some(&*context.secret_id).filter(|secret_id| !secret_id.is_empty());
+        let expires = context.now + SignedDuration::from_secs(i64::try_from(seconds).unwrap_or_default());
+        let new = session::issue(&self.sealer, self.entropy.as_ref(), issuer, Wanted { name, role, policy, expires });
+        let credentials = Credentials {
+            token: new.token.expose_secret().to_owned(),
+            tmp_secret_id: new.secret_id,
+            tmp_secret_key: new.secret_key.expose_secret().to_owned(),
+        };
+        (credentials, expires)
+    }
+}
+
+/// Refuses to make a temporary key pair for a temporary one, which would outlast it.
+fn require_lasting_key(context: &Context) -> Result<(), Error> {
+    if context.access.session().is_none() {
+        return Ok(());
+    }
+    Err(Error::new(
+        Code::OperationDenied,
+        "Temporary credentials cannot be used to request other temporary credentials. Use a long-term key pair.",
+        "不能使用临时密钥获取其他临时密钥，请使用长期密钥。",
+    ))
+}
+
+/// The account and the role that `qcs::cam::uin/{account}:role/{id}` or `…:roleName/{name}` names.
+fn named(arn: &str) -> Option<(&str, Which)> {
+    let (account, role) = arn.strip_prefix("qcs::cam::uin/")?.split_once(':')?;
+    let which = match role.split_once('/')? {
+        ("role", id) => Which::Id(id.parse().ok()?),
+        ("roleName", name) => Which::Name(name.to_owned()),
+        _ => return None,
+    };
+    let is_number = !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit());
+    is_number.then_some((account, which))
+}
+
+/// The policy of a session with what `account` has. The cloud wants it URL-encoded, and not every client does that.
+fn document(account: &str, given: &str) -> Result<String, Error> {
+    let is_encoded = !given.trim_start().starts_with('{');
+    let decoded = if is_encoded { percent_decode_str(given).decode_utf8_lossy() } else { given.into() };
+    if decoded.len() > MAX_POLICY_BYTES {
+        let most = MAX_POLICY_BYTES / 1024;
+        return Err(Error::new(
+            Code::InvalidParameterValue,
+            format!("The session policy exceeds the limit of {most} KiB. List fewer actions, or use `*` wildcards."),
+            format!("临时密钥的策略超过 {most} KiB 的上限。请减少接口数量，或使用 `*` 通配。"),
+        ));
+    }
+    let checked = Policy::parse(&decoded).and_then(|policy| policy.check(account));
+    checked.map_err(|error| refusal(error.into()))?;
+    Ok(decoded.into_owned())
+}

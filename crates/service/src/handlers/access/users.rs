@@ -1,0 +1,105 @@
+//! Sub-users.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        AddUser, AddUserRequest, AddUserResponse, DeleteUser, DeleteUserRequest, DeleteUserResponse, GetUser,
+        GetUserRequest, GetUserResponse, ListUsers, ListUsersRequest, ListUsersResponse, UpdateUser, UpdateUserRequest,
+        UpdateUserResponse,
+    },
+    structures::SubAccountInfo,
+};
+use secrecy::ExposeSecret;
+
+use super::{refusal, time, uin};
+use crate::accounts::{
+    keys,
+    users::{self, UserInfo},
+};
+use crate::{Context, Handler, Service};
+
+impl Handler<AddUser> for Service {
+    async fn handle(&self, context: &Context, request: AddUserRequest) -> Result<AddUserResponse, Error> {
+        let (account, remark) = (&context.account, request.remark.unwrap_or_default());
+        let made =
+            users::create_user(self.records(), self.entropy.as_ref(), account, &request.name, &remark, context.now)
+                .await;
+        let user = self.changed(made).await?;
+        let key = if request.use_api == Some(1) {
+            let made =
+                keys::create_key(self.records(), self.entropy.as_ref(), &self.sealer, account, &user.user, context.now)
+                    .await;
+            Some(self.changed(made).await?)
+        } else {
+            None
+        };
+        Ok(AddUserResponse {
+            uin: uin(&user.user),
+            name: user.name,
+            secret_id: key.as_ref().map(|key| key.secret_id.clone()),
+            secret_key: key.map(|key| key.secret_key.expose_secret().to_owned()),
+            uid: uin(&user.user),
+        })
+    }
+}
+
+impl Handler<DeleteUser> for Service {
+    async fn handle(&self, context: &Context, request: DeleteUserRequest) -> Result<DeleteUserResponse, Error> {
+        let user = self.named_user(context, &request.name).await?;
+        if request.force != Some(1) {
+            let keys = keys::list_keys_of(self.records(), &context.account, &user.user).await.map_err(refusal)?;
+            if !keys.is_empty() {
+                return Err(Error::new(
+                    Code::ResourceInUse,
+                    format!("The user `{}` still has key pairs. Delete them first, or set `Force` to 1.", user.name),
+                    format!("子用户 `{}` 仍有密钥，请先删除密钥，或将 `Force` 设为 1。", user.name),
+                ));
+            }
+        }
+        self.changed(users::delete_user(self.records(), &context.account, &user.user).await).await?;
+        Ok(DeleteUserResponse {})
+    }
+}
+
+impl Handler<GetUser> for Service {
+    async fn handle(&self, context: &Context, request: GetUserRequest) -> Result<GetUserResponse, Error> {
+        let UserInfo { user, name, remark, .. } = self.named_user(context, &request.name).await?;
+        Ok(GetUserResponse { uin: uin(&user), name, uid: uin(&user), remark, console_login: 0 })
+    }
+}
+
+impl Handler<UpdateUser> for Service {
+    async fn handle(&self, context: &Context, request: UpdateUserRequest) -> Result<UpdateUserResponse, Error> {
+        let user = self.named_user(context, &request.name).await?;
+        if let Some(remark) = request.remark {
+            let set = users::set_remark(self.records(), &context.account, &user.user, &remark).await;
+            self.changed(set).await?;
+        }
+        Ok(UpdateUserResponse {})
+    }
+}
+
+impl Handler<ListUsers> for Service {
+    async fn handle(&self, context: &Context, _request: ListUsersRequest) -> Result<ListUsersResponse, Error> {
+        let all = users::list_users(self.records(), &context.account).await.map_err(refusal)?;
+        let shown = |user: UserInfo| SubAccountInfo {
+            uin: uin(&user.user),
+            name: user.name,
+            uid: uin(&user.user),
+            remark: user.remark,
+            console_login: 0,
+            create_time: time(user.created_at),
+        };
+        Ok(ListUsersResponse { data: Some(all.into_iter().map(shown).collect()) })
+    }
+}
+
+impl Service {
+    async fn named_user(&self, context: &Context, name: &str) -> Result<UserInfo, Error> {
+        let all = users::list_users(self.records(), &context.account).await.map_err(refusal)?;
+        let found = all.into_iter().find(|user| user.name == name);
+        found.ok_or_else(|| {
+            refusal(crate::Error::NoSuchUser { account: context.account.to_string(), user: name.to_owned() })
+        })
+    }
+}

@@ -1,0 +1,8 @@
+//! Snapshots, backup policies and restores.
+
+pub(crate) mod catalogue;
+pub(crate) mod describe;
+pub(crate) mod policies;
+pub(crate) mod restore;
+pub(crate) mod snapshots;
+pub(crate) mod storage;

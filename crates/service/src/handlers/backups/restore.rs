@@ -1,0 +1,293 @@
+//! RestoreEtcdSnapshot: in place, or as the beginning of a new instance. The controller does it.
+
+use std::sync::Arc;
+
+use cetcd_api::{
+    Code, Error,
+    actions::{RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, RestoreEtcdSnapshotResponse},
+    structures::EtcdRestoreTarget,
+};
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId,
+    backup::{Contents, Outline, Snapshot, SnapshotState},
+    instance::{Auth, CredentialsSpec, DEFAULT_SIZE, LARGEST_QUOTA, Restore, Spec},
+    reason::Fact,
+    recovery::QuorumState,
+    task::TaskKind,
+};
+
+use super::{
+    snapshots::{not_found, not_taken},
+    storage::unusable,
+};
+use crate::{
+    Context, Handler, Service,
+    changes::converge::{ChangeOptions, Overtakes},
+    handlers::{
+        instances::{create::Wanted, parameters, settings::Settings},
+        monitoring::selection::Watch,
+    },
+};
+
+impl Handler<RestoreEtcdSnapshot> for Service {
+    /// Of another account no snapshot is found unless it is shared, of another region than the request's none at all.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: RestoreEtcdSnapshotRequest,
+    ) -> Result<RestoreEtcdSnapshotResponse, Error> {
+        let source =
+            InstanceId::parse(&request.instance_id).ok_or_else(|| Error::instance_not_found(&request.instance_id))?;
+        let name = &request.snapshot_name;
+        let snapshot = self.permitted(context, &source, name)?;
+        if request.new_instance.is_none() && snapshot.account != *context.account {
+            return Err(not_yours(&source, name));
+        }
+        let mut snapshot = Snapshot::clone(&snapshot);
+        if snapshot.is_stored() {
+            snapshot.note(self.find_objects(&snapshot).await, context.now);
+        }
+        let contents = restorable(&snapshot)?;
+        let restore = Restore {
+            id: self.entropy.uuid(),
+            source: source.clone(),
+            snapshot: name.clone(),
+            object: Some(snapshot.object.clone()),
+            skip_backup: request.skip_backup.unwrap_or(false),
+        };
+        let instance_id = match &request.new_instance {
+            None => {
+                self.restore_in_place(context, &source, contents, &restore).await?;
+                source
+            }
+            Some(target) => self.restore_to_new(context, target, contents, restore).await?,
+        };
+        Ok(RestoreEtcdSnapshotResponse { instance_id: instance_id.into() })
+    }
+}
+
+impl Service {
+    /// A snapshot that the caller may restore: the account's own, or one that is shared with it.
+    fn permitted(&self, context: &Context, source: &InstanceId, name: &str) -> Result<Arc<Snapshot>, Error> {
+        let of = |snapshots: Vec<Arc<Snapshot>>| snapshots.into_iter().find(|snapshot| snapshot.name == name);
+        let shared = of(self.view.snapshots_of(source))
+            .filter(|snapshot| snapshot.region == *context.region && snapshot.shared_with.contains(&*context.account));
+        if let Some(snapshot) = shared {
+            return Ok(snapshot);
+        }
+        let own = self.visible_snapshots(context, source.as_str())?;
+        of(own).ok_or_else(|| not_found(source, name))
+    }
+
+    async fn restore_in_place(
+        &self,
+        context: &Context,
+        id: &InstanceId,
+        contents: &Contents,
+        restore: &Restore,
+    ) -> Result<(), Error> {
+        let change = |instance: &mut Instance| {
+            check_version(contents, &instance.spec.version)?;
+            if !restore.skip_backup {
+                self.require_writable_storage(instance)?;
+            }
+            instance.spec.restore = Some(restore.clone());
+            Ok(())
+        };
+        self.retry(id.as_str(), || async {
+            let options = ChangeOptions { overtakes: self.stuck_task(id), ..ChangeOptions::default() };
+            let kind = TaskKind::RestoreRemoteSnapshot;
+            Ok(self.try_converge(context, id.as_str(), kind, &change, options).await?.then_some(()))
+        })
+        .await
+    }
+
+    /// The open task that a restore may replace. Without a quorum no change can finish, and a restore that keeps failing
+    /// must not block one from another snapshot.
+    fn stuck_task(&self, id: &InstanceId) -> Option<Overtakes> {
+        self.view.status(id).filter(|status| status.quorum != QuorumState::Held)?;
+        match self.changing_task(id)?.kind {
+            kind @ TaskKind::RestoreRemoteSnapshot => Some(Overtakes::failing(kind, Fact::OvertakenByAnotherRestore)),
+            kind => Some(Overtakes { kind, why: Fact::OvertakenByRestore, only_if_failing: false }),
+        }
+    }
+
+    /// The desired state of the instance that a snapshot was taken from, as far as the caller may know it.
+    fn original(&self, context: &Context, id: &InstanceId, contents: &Contents) -> Option<Spec> {
+        if let Some(instance) = self.find(context, id.as_str()) {
+            return Some(instance.spec.clone());
+        }
+        let snapshots = self.visible_snapshots(context, id.as_str()).ok()?;
+        Some(Outline::newest(snapshots.iter().map(AsRef::as_ref))?.clone().into_spec(self.version_for(contents)))
+    }
+
+    /// The version that wrote the snapshot if it is still offered, otherwise the newest patch of the same minor version.
+    fn version_for(&self, contents: &Contents) -> EtcdVersion {
+        let (own, offered) = (&contents.version, self.offered());
+        let patch = offered.iter().find(|other| (other.major, other.minor) == (own.major, own.minor));
+        patch.filter(|_| !offered.contains(own)).unwrap_or(own).clone()
+    }
+
+    /// The VPC, the members' subnets and the endpoint's subnet. Each is as requested, else as in the original if that fits
+    /// the request and still exists, else the default of `cetcd create`.
+    fn network_of(
+        &self,
+        region: &str,
+        target: &EtcdRestoreTarget,
+        like: Option<&Spec>,
+    ) -> Result<(String, Vec<String>, String), Error> {
+        let given = |text: &Option<String>| text.clone().filter(|text| !text.is_empty());
+        let (subnets, service) =
+            (target.subnet_ids.clone().filter(|all| !all.is_empty()), given(&target.service_subnet_id));
+        let vpcs = || self.networks.0.iter().filter_map(|vpc| self.networks.vpc(region, &vpc.id));
+        let named_subnet = subnets.iter().flatten().chain(&service).next();
+        let implied = named_subnet.and_then(|id| vpcs().find(|vpc| vpc.subnet(id).is_some()));
+        let inherited = like.and_then(|spec| self.networks.vpc(region, &spec.vpc_id));
+        let vpc_id =
+            given(&target.vpc_id).or_else(|| Some(implied.or(inherited).or_else(|| vpcs().next())?.id.clone()));
+        let vpc_id = vpc_id.ok_or_else(|| Error::missing_parameter("NewInstance.VpcId"))?;
+        let all: Vec<String> =
+            self.networks.vpc(region, &vpc_id).iter().flat_map(|vpc| &vpc.subnets).map(|one| one.id.clone()).collect();
+        let own = like.map(|spec| spec.subnet_ids.clone()).filter(|own| own.iter().all(|id| all.contains(id)));
+        let service = service.or_else(|| like.map(|spec| spec.service_subnet_id.clone()).filter(|id| all.contains(id)));
+        let subnets = subnets.or(own).unwrap_or(all);
+        let service = service.or_else(|| subnets.first().cloned()).unwrap_or_default();
+        parameters::check_subnet(parameters::check_subnets(&vpc_id, &subnets, region, &self.networks)?, &service)?;
+        Ok((vpc_id, subnets, service))
+    }
+
+    async fn restore_to_new(
+        &self,
+        context: &Context,
+        target: &EtcdRestoreTarget,
+        contents: &Contents,
+        restore: Restore,
+    ) -> Result<InstanceId, Error> {
+        let region = target.region.as_deref().filter(|region| !region.is_empty()).unwrap_or(&context.region);
+        if !self.regions.iter().any(|known| known == region) {
+            return Err(Error::wrong_value(region, "NewInstance.Region").expected_one_of(self.regions.as_slice()));
+        }
+        let there = Context { region: region.into(), ..context.clone() };
+        there.require(&there.instance("*"))?;
+        let like = self.original(context, &restore.source, contents);
+        let spec = self.spec_of(&there, target, contents, like, restore)?;
+        // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
+        let like = spec.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
+        let like = like.unwrap_or_default();
+        let watch = if self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
+        let wanted = Wanted { spec, backup_password: None, watch };
+        self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot).await
+    }
+
+    /// The desired state of the new instance: as requested, else as in the original, else the default.
+    fn spec_of(
+        &self,
+        there: &Context,
+        target: &EtcdRestoreTarget,
+        contents: &Contents,
+        like: Option<Spec>,
+        restore: Restore,
+    ) -> Result<Spec, Error> {
+        let like = like.as_ref();
+        let (vpc_id, subnet_ids, service_subnet_id) = self.network_of(&there.region, target, like)?;
+        let version = match target.etcd_version.as_deref().filter(|text| !text.is_empty()) {
+            Some(text) => parameters::version(text, &self.offered())?,
+            None => like.map_or_else(|| self.version_for(contents), |spec| spec.version.clone()),
+        };
+        check_version(contents, &version)?;
+        let size = match (target.size, like) {
+            (Some(size), _) => parameters::size(size, "NewInstance.Size")?,
+            (None, Some(spec)) => spec.size,
+            (None, None) => DEFAULT_SIZE,
+        };
+        let mut base = like.cloned().unwrap_or_else(|| Spec::new(version.clone()));
+        Settings::try_from(target)?.apply(&mut base)?;
+        // A database that is full is a little larger than its quota, and no storage is large enough for it.
+        if base.quota_bytes() < contents.bytes.min(LARGEST_QUOTA) {
+            return Err(too_small(base.disk_size_gb, contents.bytes));
+        }
+        Ok(Spec {
+            name: target.name.clone(),
+            description: String::new(),
+            pause: None,
+            operation: None,
+            vpc_id,
+            service_subnet_id,
+            subnet_ids,
+            version,
+            size,
+            deletion_protection: false,
+            deleting: false,
+            // What the snapshot holds decides: the passwords of another instance are not this one's.
+            auth: Auth::default(),
+            // Its CA is new: no rotation of the other's is owed.
+            credentials: CredentialsSpec::default(),
+            delete_backups: false,
+            recovery_asked: 0,
+            restore: Some(restore),
+            // The request does not ask for the new one to be reached from outside.
+            internet: None,
+            upgrades: 0,
+            ..base
+        })
+    }
+}
+
+/// It would take no write.
+fn too_small(disk_size: u32, bytes: u64) -> Error {
+    let least = (2 * bytes).div_ceil(1_000_000_000);
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "A disk of {disk_size} GB is too small for the snapshot, because the database may use only half of the disk. Set `NewInstance.DiskSize` to {least} or more."
+        ),
+        format!(
+            "{disk_size} GB 的磁盘不足以恢复该快照，因为数据库最多只能占用磁盘的一半。请将 `NewInstance.DiskSize` 设为 {least} 或更大。"
+        ),
+    )
+}
+
+fn not_yours(source: &InstanceId, name: &str) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The snapshot `{name}` of `{source}` is shared by another account, so you can restore it only to a new instance. Set `NewInstance`."
+        ),
+        format!("实例 `{source}` 的快照 `{name}` 由其他账号共享，只能恢复到新实例，请填写 NewInstance。"),
+    )
+}
+
+/// A snapshot that is there, and of which nothing bad is known.
+fn restorable(snapshot: &Snapshot) -> Result<&Contents, Error> {
+    let contents = snapshot.contents.as_ref().filter(|_| snapshot.state == SnapshotState::Done && !snapshot.deleting);
+    let contents = contents.ok_or_else(|| not_taken(snapshot))?;
+    if let Some(trouble) = &snapshot.trouble {
+        return Err(unusable(&snapshot.name, trouble));
+    }
+    let Some(restore_test) = snapshot.restore_test.as_ref().filter(|restore_test| !restore_test.passed) else {
+        return Ok(contents);
+    };
+    let (name, reason) = (&snapshot.name, &restore_test.message);
+    Err(Error::new(
+        Code::OperationDenied,
+        format!(
+            "The snapshot `{name}` failed its restore test: {reason}. Choose another snapshot. DescribeEtcdBackups shows which ones passed."
+        ),
+        format!("快照 `{name}` 恢复测试失败：{reason}。请选择其他快照，可通过 DescribeEtcdBackups 查看测试结果。"),
+    ))
+}
+
+/// etcd reads the data of its own minor version, and that of the one before.
+fn check_version(contents: &Contents, to: &EtcdVersion) -> Result<(), Error> {
+    let from = &contents.version;
+    if to.major == from.major && (to.minor == from.minor || to.minor == from.minor + 1) {
+        return Ok(());
+    }
+    Err(Error::new(
+        Code::OperationDenied,
+        format!(
+            "The snapshot was taken with etcd {from} and cannot be restored with {to}. Use the same minor version or the next one."
+        ),
+        format!("快照由 etcd {from} 生成，只能以相同或下一个次版本恢复，不能使用 {to}。"),
+    ))
+}

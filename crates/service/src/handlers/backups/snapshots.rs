@@ -1,0 +1,287 @@
+//! Snapshots: asking for one, listing those that are there, removing one, proving one anew. The controller does it.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        CreateEtcdSnapshot, CreateEtcdSnapshotRequest, CreateEtcdSnapshotResponse, DeleteEtcdSnapshot,
+        DeleteEtcdSnapshotRequest, DeleteEtcdSnapshotResponse, DescribeEtcdSnapshots, DescribeEtcdSnapshotsRequest,
+        DescribeEtcdSnapshotsResponse, ShareEtcdSnapshot, ShareEtcdSnapshotRequest, ShareEtcdSnapshotResponse,
+        VerifyEtcdSnapshot, VerifyEtcdSnapshotRequest, VerifyEtcdSnapshotResponse,
+    },
+    structures::EtcdSnapshot,
+};
+use cetcd_core::{
+    InstanceId, Task,
+    backup::{Origin, Snapshot, SnapshotState, bucket_for_requests},
+    task::TaskKind,
+};
+use cetcd_store::{
+    Compare, Txn,
+    records::{self, Record},
+};
+
+use crate::{
+    Context, Handler, Service,
+    changes::commit::store_error,
+    handlers::lookup::{being_deleted, well_formed},
+};
+
+/// The most snapshots of an instance that are recorded, those that policies take included.
+const MOST_SNAPSHOTS: usize = 4096;
+
+impl Handler<CreateEtcdSnapshot> for Service {
+    /// Beside whatever else goes on: a snapshot changes nothing. A name is free again once its snapshot was abandoned.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: CreateEtcdSnapshotRequest,
+    ) -> Result<CreateEtcdSnapshotResponse, Error> {
+        let name = &request.snapshot_name;
+        self.retry(&request.instance_id, || async {
+            let _alone = self.queues.enter(&request.instance_id).await;
+            let current = self.stored(context, &request.instance_id).await?;
+            let instance = &current.value;
+            let id = &instance.id;
+            if instance.spec.deleting {
+                return Err(being_deleted(id));
+            }
+            if self.view.status(id).is_none_or(|status| status.cluster_id.is_none()) {
+                return Err(not_made(id));
+            }
+            let key = records::snapshot_key(id, name);
+            let present = self.stored_snapshot(id, name).await?;
+            if present.as_ref().is_some_and(|record| record.value.state != SnapshotState::Failed) {
+                return Err(exists(id, name));
+            }
+            if self.view.snapshots_of(id).len() >= MOST_SNAPSHOTS {
+                return Err(too_many(id));
+            }
+            let task = Task::accepted(self.entropy.uuid(), TaskKind::CreateSnapshot, instance, context.now);
+            let object = Snapshot::draw_object(self.entropy.as_ref());
+            let wanted = Snapshot::wanted(instance, name.clone(), Origin::Manual, context.now, object);
+            let snapshot = Snapshot {
+                task: Some(task.id.clone()),
+                user: request.user.clone().filter(|user| !user.is_empty()),
+                bucket: bucket_for_requests(instance, &self.view.policies_of(id)),
+                ..wanted
+            };
+            let mut txn = Txn::new()
+                .when(Compare::mod_revision(records::instance_key(id), current.revision))
+                .when(Compare::mod_revision(key, present.map_or(0, |record| record.revision)))
+                .when(Compare::absent(records::task_key(&task)))
+                .then(records::put_snapshot(&snapshot))
+                .then(records::put_task(&task));
+            if let Some(password) = request.password.as_deref().filter(|password| !password.is_empty()) {
+                let key = records::snapshot_password_key(id, name);
+                txn = txn.then(records::put_secret(&self.sealer, &key, password.as_bytes()));
+            }
+            Ok(self.commit(txn).await?.then_some(CreateEtcdSnapshotResponse {}))
+        })
+        .await
+    }
+}
+
+impl Handler<DescribeEtcdSnapshots> for Service {
+    /// Those that are there, the newest first. What is still being taken, was abandoned or is missing is shown by
+    /// DescribeEtcdBackups and by its task.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdSnapshotsRequest,
+    ) -> Result<DescribeEtcdSnapshotsResponse, Error> {
+        let id = well_formed(&request.instance_id)?;
+        let mut snapshots = self.visible_snapshots(context, id.as_str())?;
+        snapshots.retain(|snapshot| snapshot.is_stored() && !snapshot.is_missing());
+        let shown = |snapshot: &Snapshot| EtcdSnapshot {
+            name: snapshot.name.clone(),
+            size: snapshot.contents.as_ref().map_or(0, |contents| contents.bytes),
+        };
+        Ok(DescribeEtcdSnapshotsResponse { snapshots: Some(snapshots.iter().map(|s| shown(s)).collect()) })
+    }
+}
+
+impl Handler<DeleteEtcdSnapshot> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DeleteEtcdSnapshotRequest,
+    ) -> Result<DeleteEtcdSnapshotResponse, Error> {
+        self.change_snapshot(context, &request.instance_id, &request.snapshot_name, |snapshot| {
+            if snapshot.state == SnapshotState::Running && !snapshot.is_independent() {
+                return Err(in_use(snapshot));
+            }
+            snapshot.deleting = true;
+            if request.record_only == Some(true) {
+                (snapshot.record_only, snapshot.refusal) = (true, None);
+            }
+            Ok(())
+        })
+        .await?;
+        Ok(DeleteEtcdSnapshotResponse {})
+    }
+}
+
+impl Handler<ShareEtcdSnapshot> for Service {
+    /// Whether there is such an account is not asked: the answer would tell who is known here.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ShareEtcdSnapshotRequest,
+    ) -> Result<ShareEtcdSnapshotResponse, Error> {
+        self.change_snapshot(context, &request.instance_id, &request.snapshot_name, |snapshot| {
+            if snapshot.state != SnapshotState::Done {
+                return Err(not_taken(snapshot));
+            }
+            snapshot.shared_with = request.account_ids.iter().cloned().collect();
+            snapshot.shared_with.remove(&snapshot.account);
+            Ok(())
+        })
+        .await?;
+        Ok(ShareEtcdSnapshotResponse {})
+    }
+}
+
+impl Handler<VerifyEtcdSnapshot> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: VerifyEtcdSnapshotRequest,
+    ) -> Result<VerifyEtcdSnapshotResponse, Error> {
+        // The record then shows at once whether the test can run.
+        let visible = self.visible_snapshots(context, &request.instance_id)?;
+        let found = match visible.iter().find(|snapshot| snapshot.name == request.snapshot_name && snapshot.is_stored())
+        {
+            Some(snapshot) => Some((&snapshot.object, self.find_objects(snapshot).await)),
+            None => None,
+        };
+        self.change_snapshot(context, &request.instance_id, &request.snapshot_name, |snapshot| {
+            if snapshot.state != SnapshotState::Done {
+                return Err(not_taken(snapshot));
+            }
+            if let Some((_, finding)) = found.as_ref().filter(|(object, _)| **object == snapshot.object) {
+                snapshot.note(finding.clone(), context.now);
+            }
+            snapshot.test_error.clear();
+            snapshot.restore_test = None;
+            snapshot.test_wanted = true;
+            Ok(())
+        })
+        .await?;
+        Ok(VerifyEtcdSnapshotResponse {})
+    }
+}
+
+impl Service {
+    /// The snapshots of an instance as far as the caller may see them, the newest first. They outlive it: where it is
+    /// gone, whose they are is in themselves.
+    pub(crate) fn visible_snapshots(
+        &self,
+        context: &Context,
+        id: &str,
+    ) -> Result<Vec<std::sync::Arc<Snapshot>>, Error> {
+        let not_found = || Error::instance_not_found(id);
+        let parsed = InstanceId::parse(id).ok_or_else(not_found)?;
+        let mut snapshots = self.view.snapshots_of(&parsed);
+        if self.view.instance(&parsed).is_some() {
+            self.visible(context, id)?;
+        } else {
+            snapshots.retain(|s| s.account == *context.account && s.region == *context.region);
+            if snapshots.is_empty() {
+                return Err(not_found());
+            }
+        }
+        snapshots.sort_by(|a, b| b.taken_at().cmp(&a.taken_at()).then_with(|| b.name.cmp(&a.name)));
+        Ok(snapshots)
+    }
+
+    /// The record of a snapshot as it is in the store at this moment.
+    pub(crate) async fn stored_snapshot(&self, id: &InstanceId, name: &str) -> Result<Option<Record<Snapshot>>, Error> {
+        let found = records::get(self.store.as_ref(), &records::snapshot_key(id, name)).await;
+        found.map_err(|error| store_error("read a snapshot", &error))
+    }
+
+    /// Lets `change` alter the record of the caller's snapshot.
+    async fn change_snapshot(
+        &self,
+        context: &Context,
+        id: &str,
+        name: &str,
+        change: impl Fn(&mut Snapshot) -> Result<(), Error> + Send + Sync,
+    ) -> Result<(), Error> {
+        self.retry(id, || async {
+            let _alone = self.queues.enter(id).await;
+            let parsed = InstanceId::parse(id).ok_or_else(|| Error::instance_not_found(id))?;
+            let found = self.stored_snapshot(&parsed, name).await?;
+            // Of someone else's instance not even the names of snapshots are reported.
+            let callers = |s: &Snapshot| s.account == *context.account && s.region == *context.region;
+            let Some(record) = found.filter(|record| callers(&record.value)) else {
+                self.visible_snapshots(context, id)?;
+                return Err(not_found(&parsed, name));
+            };
+            let mut snapshot = record.value.clone();
+            change(&mut snapshot)?;
+            if snapshot == record.value {
+                return Ok(Some(()));
+            }
+            let txn = Txn::new()
+                .when(Compare::mod_revision(records::snapshot_key(&parsed, name), record.revision))
+                .then(records::put_snapshot(&snapshot));
+            Ok(self.commit(txn).await?.then_some(()))
+        })
+        .await
+    }
+}
+
+pub(crate) fn not_found(id: &InstanceId, name: &str) -> Error {
+    Error::new(
+        Code::ResourceNotFound,
+        format!("The instance `{id}` has no snapshot `{name}`."),
+        format!("实例 `{id}` 不存在快照 `{name}`。"),
+    )
+}
+
+pub(crate) fn not_taken(snapshot: &Snapshot) -> Error {
+    let (name, state) = (&snapshot.name, snapshot.state.as_str());
+    Error::new(
+        Code::OperationDenied,
+        format!("The snapshot `{name}` is {state}. This action requires a completed snapshot."),
+        format!("快照 `{name}` 当前状态为 {state}，只有已完成的快照才能执行该操作。"),
+    )
+}
+
+fn exists(id: &InstanceId, name: &str) -> Error {
+    Error::new(
+        Code::FailedOperationResourceExistAlready,
+        format!("The instance `{id}` already has a snapshot named `{name}`. Choose another name."),
+        format!("实例 `{id}` 已存在快照 `{name}`，请更换名称。"),
+    )
+}
+
+fn not_made(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` is still being created. Take the snapshot when it is running."),
+        format!("实例 `{id}` 正在创建，请在其运行后再创建快照。"),
+    )
+}
+
+fn too_many(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` has reached the limit of {MOST_SNAPSHOTS} snapshots. Delete some with DeleteEtcdSnapshot."
+        ),
+        format!("实例 `{id}` 的快照数已达 {MOST_SNAPSHOTS}，请先通过 DeleteEtcdSnapshot 删除部分快照。"),
+    )
+}
+
+fn in_use(snapshot: &Snapshot) -> Error {
+    let name = &snapshot.name;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The snapshot `{name}` cannot be deleted yet: it is still being taken, and a change to the instance is waiting for it. Try again when it has finished."
+        ),
+        format!("暂时无法删除快照 `{name}`：该快照仍在创建，且实例的一项变更正在等待它。请在其完成后重试。"),
+    )
+}

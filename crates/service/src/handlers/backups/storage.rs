@@ -1,0 +1,84 @@
+//! Looks at the backup storage during a request, so that a restore or a test is not promised from an outdated record.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cetcd_api::{Code, Error};
+use cetcd_core::{
+    Instance, InstanceId,
+    backup::{Finding, Snapshot, Trouble, TroubleKind, bucket_for_requests},
+};
+
+use crate::Service;
+
+/// Read access to backup storage.
+#[async_trait]
+pub trait BackupStorage: Send + Sync + 'static {
+    /// Lists the complete snapshots of an instance in `bucket`, or in the default location.
+    async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, String>;
+
+    /// Looks for a stored snapshot's objects.
+    async fn locate(&self, snapshot: &Snapshot) -> Finding;
+
+    /// The progress of the upload of this object or the download for this restore, if it is running. Called for every row of
+    /// a listing, so it must not wait.
+    fn transferred(&self, what: &str) -> Option<Transferred>;
+}
+
+/// The progress of an upload or a download.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Transferred {
+    /// Bytes of the plain snapshot so far.
+    pub bytes: u64,
+    /// The total, if it is known. An estimate while a snapshot is being taken.
+    pub expected: Option<u64>,
+}
+
+/// The longest that a request waits for the storage.
+const LIMIT: Duration = Duration::from_secs(15);
+
+impl Service {
+    pub(crate) async fn find_objects(&self, snapshot: &Snapshot) -> Finding {
+        self.within(LIMIT, self.storage.locate(snapshot)).await.unwrap_or_else(|| {
+            let kind = snapshot.trouble.as_ref().map_or(TroubleKind::Unreadable, |trouble| trouble.kind);
+            Finding::Unusable(kind, format!("the backup storage did not respond within {} s", LIMIT.as_secs()))
+        })
+    }
+
+    /// Refuses an in-place restore whose first step, a backup of the present data, would fail.
+    pub(crate) fn require_writable_storage(&self, instance: &Instance) -> Result<(), Error> {
+        let bucket = bucket_for_requests(instance, &self.view.policies_of(&instance.id));
+        let health = self.view.backup_storage();
+        let Some(failure) = health.failure(bucket.as_deref()).filter(|failure| !failure.writable) else {
+            return Ok(());
+        };
+        let reason = &failure.reason;
+        Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The current data cannot be backed up before the restore: {reason}. Fix the backup storage, or set SkipBackup (`--skip-backup`) to restore without that backup."
+            ),
+            format!(
+                "恢复前无法备份当前数据：{reason}。请修复备份存储，或设置 SkipBackup（`--skip-backup`）跳过该备份。"
+            ),
+        ))
+    }
+}
+
+pub(crate) fn unusable(name: &str, trouble: &Trouble) -> Error {
+    let reason = &trouble.reason;
+    match trouble.kind {
+        TroubleKind::Missing => Error::new(
+            Code::OperationDenied,
+            format!(
+                "The snapshot `{name}` is missing: {reason}. Finish any copy in progress and check `backup.url`, or choose another snapshot."
+            ),
+            format!("快照 `{name}` 缺失：{reason}。请完成正在进行的复制并检查 `backup.url`，或选择其他快照。"),
+        ),
+        TroubleKind::Unreadable => Error::new(
+            Code::OperationDenied,
+            format!("The snapshot `{name}` cannot be read: {reason}. Fix the backup storage and try again."),
+            format!("无法读取快照 `{name}`：{reason}。请修复备份存储后重试。"),
+        ),
+    }
+}

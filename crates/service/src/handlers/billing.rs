@@ -1,0 +1,4 @@
+//! Charge types, renewals and usage.
+
+pub(crate) mod charge;
+pub(crate) mod usage;

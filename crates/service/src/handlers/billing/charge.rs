@@ -1,0 +1,57 @@
+//! How an instance is paid for, and RenewEtcdInstance.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DescribeEtcdCharge, DescribeEtcdChargeRequest, DescribeEtcdChargeResponse, RenewEtcdInstance,
+        RenewEtcdInstanceRequest, RenewEtcdInstanceResponse,
+    },
+};
+use cetcd_core::{Instance, lease::Lease, task::TaskKind};
+
+use crate::{Context, Handler, Service};
+
+fn lease(context: &Context, instance: &Instance) -> Option<Lease> {
+    instance.spec.charge.lease(instance.created_at, context.now)
+}
+
+impl Handler<RenewEtcdInstance> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: RenewEtcdInstanceRequest,
+    ) -> Result<RenewEtcdInstanceResponse, Error> {
+        self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
+            if lease(context, instance).is_none() {
+                let id = &instance.id;
+                return Err(Error::new(
+                    Code::OperationDenied,
+                    format!("The instance `{id}` is billed by the hour, so it cannot be renewed. To switch to prepaid billing, call ModifyEtcdConfiguration with `ChargeType` PREPAID."),
+                    format!("实例 `{id}` 按小时计费，无法续费。如需改为预付费，请调用 ModifyEtcdConfiguration 并将 `ChargeType` 设为 PREPAID。"),
+                ));
+            }
+            instance.spec.charge = instance.spec.charge.renewed(request.period, instance.created_at, context.now);
+            Ok(())
+        })
+        .await?;
+        let renewed = lease(context, &*self.visible(context, &request.instance_id)?);
+        Ok(RenewEtcdInstanceResponse { expires_at: renewed.map(|lease| lease.ends.to_string()).unwrap_or_default() })
+    }
+}
+
+impl Handler<DescribeEtcdCharge> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdChargeRequest,
+    ) -> Result<DescribeEtcdChargeResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let charge = &instance.spec.charge;
+        Ok(DescribeEtcdChargeResponse {
+            charge_type: charge.kind.clone(),
+            period: charge.period,
+            renew_flag: charge.renew_flag.clone(),
+            expires_at: lease(context, &instance).map(|lease| lease.ends.to_string()),
+        })
+    }
+}

@@ -1,0 +1,6 @@
+//! Client certificates and the rotation of an instance's CAs.
+
+pub(crate) mod certificates;
+pub(crate) mod describe;
+pub(crate) mod revoke;
+pub(crate) mod rotate;

@@ -1,0 +1,211 @@
+//! Certificates for the programs that use an instance: issuing them, and listing those that were issued.
+
+use std::collections::BTreeSet;
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DescribeEtcdCertificates, DescribeEtcdCertificatesRequest, DescribeEtcdCertificatesResponse,
+        IssueEtcdCertificate, IssueEtcdCertificateRequest, IssueEtcdCertificateResponse,
+    },
+    structures::{EtcdCertificate, EtcdCredential},
+};
+use cetcd_core::{Instance, InstanceId, member::KeyPair};
+use cetcd_pki::Authority;
+use cetcd_store::{
+    Compare, Txn,
+    issued::{self, IssuedCertificate},
+    records::{self, InstanceCertificates, Record},
+};
+use jiff::SignedDuration;
+
+use super::revoke;
+use crate::{
+    Context, Handler, Service,
+    changes::commit::store_error,
+    handlers::lookup::{being_deleted, time},
+};
+
+/// The most of an instance that have not ended.
+const MOST: usize = 500;
+
+impl Handler<IssueEtcdCertificate> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: IssueEtcdCertificateRequest,
+    ) -> Result<IssueEtcdCertificateResponse, Error> {
+        let common_name = request.common_name.filter(|name| !name.is_empty());
+        let life = SignedDuration::from_hours(24 * i64::try_from(request.days).unwrap_or(i64::MAX / 24));
+        self.retry(&request.instance_id, || async {
+            let _alone = self.queues.enter(&request.instance_id).await;
+            let instance = self.stored(context, &request.instance_id).await?.value;
+            let id = &instance.id;
+            let Record { value: all, revision } = self.issuing(&instance).await?;
+            let unusable = |error| unusable(id, &error);
+            let authority = Authority::from_pem(&all.authority.cert, &all.authority.key).map_err(unusable)?;
+            let leaf = authority.issue_client(common_name.as_deref(), context.now, life);
+            let leaf = leaf.map_err(|error| bad_name(&error).unwrap_or_else(|| unusable(error)))?;
+            let issued = IssuedCertificate {
+                serial: cetcd_pki::inspect(&leaf.cert_pem).map_err(unusable)?.serial,
+                common_name: common_name.clone(),
+                issued_at: context.now,
+                until: leaf.not_after,
+                authority: authority.info().key_id.clone(),
+                revocation: None,
+            };
+            let trusted = trusted(id, &all)?;
+            let has_ended =
+                |known: &IssuedCertificate| known.until <= context.now || !trusted.contains(&known.authority);
+            let (ended, good): (Vec<_>, Vec<_>) = self.issued(id).await?.into_iter().partition(has_ended);
+            if good.len() >= MOST {
+                return Err(too_many(id));
+            }
+            // The CA must still be the one that issues.
+            let txn = Txn::new()
+                .when(Compare::mod_revision(records::certificates_key(id), revision))
+                .then(issued::put(&self.sealer, id, &issued));
+            // A transaction holds only so many: the next one forgets more.
+            let txn = ended
+                .iter()
+                .take(cetcd_store::MAX_TXN_ITEMS / 2)
+                .fold(txn, |txn, known| txn.then(issued::forget(id, &known.serial)));
+            let credential = EtcdCredential {
+                ca_cert: Some(all.trusted()),
+                cert: Some(leaf.cert_pem),
+                key: Some(leaf.key_pem.to_string()),
+            };
+            let (serial_number, expires_at) = (issued.serial, time(issued.until));
+            let answer = IssueEtcdCertificateResponse { credential, serial_number, expires_at };
+            Ok(self.commit(txn).await?.then_some(answer))
+        })
+        .await
+    }
+}
+
+impl Handler<DescribeEtcdCertificates> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdCertificatesRequest,
+    ) -> Result<DescribeEtcdCertificatesResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let id = &instance.id;
+        let mut all = self.issued(id).await?;
+        let trusted = match self.certificates(id).await? {
+            Some(certificates) if !all.is_empty() => trusted(id, &certificates.value)?,
+            _ => BTreeSet::new(),
+        };
+        all.sort_by(|a, b| (b.issued_at, &b.serial).cmp(&(a.issued_at, &a.serial)));
+        let state = |known: &IssuedCertificate| match known.revocation {
+            _ if known.until <= context.now => "expired",
+            _ if !trusted.contains(&known.authority) => "withdrawn",
+            Some(number) => revoke::state(self.is_in_force(id, number)),
+            None => "valid",
+        };
+        let shown = all.into_iter().map(|known| EtcdCertificate {
+            state: state(&known).to_owned(),
+            serial_number: known.serial,
+            common_name: known.common_name.unwrap_or_default(),
+            issued_at: time(known.issued_at),
+            expires_at: time(known.until),
+        });
+        Ok(DescribeEtcdCertificatesResponse { certificates: Some(shown.collect()) })
+    }
+}
+
+impl Service {
+    /// The certificates of an instance whose CA can issue one to a client now.
+    async fn issuing(&self, instance: &Instance) -> Result<Record<InstanceCertificates>, Error> {
+        let id = &instance.id;
+        if instance.spec.deleting {
+            return Err(being_deleted(id));
+        }
+        if !(instance.spec.security.https && instance.spec.security.client_cert_auth) {
+            return Err(asks_for_none(id));
+        }
+        match self.certificates(id).await? {
+            None => Err(not_made(id)),
+            // It would end with the CA that is about to go.
+            Some(all) if all.value.incoming.is_some() => Err(being_replaced(id)),
+            Some(all) => Ok(all),
+        }
+    }
+
+    pub(crate) async fn certificates(&self, id: &InstanceId) -> Result<Option<Record<InstanceCertificates>>, Error> {
+        let all = records::certificates(self.store.as_ref(), &self.sealer, id).await;
+        all.map_err(|error| store_error("read the certificates of an instance", &error))
+    }
+
+    pub(crate) async fn issued(&self, id: &InstanceId) -> Result<Vec<IssuedCertificate>, Error> {
+        let all = issued::all(self.store.as_ref(), &self.sealer, id).await;
+        all.map_err(|error| store_error("read the issued client certificates", &error))
+    }
+}
+
+/// What is wrong with the name that was asked for, where that is why no certificate was issued.
+fn bad_name(error: &cetcd_pki::Error) -> Option<Error> {
+    let cetcd_pki::Error::InvalidCommonName { reason, .. } = error else { return None };
+    Some(Error::new(
+        Code::InvalidParameterValue,
+        format!("`CommonName`: {reason}."),
+        "`CommonName`：须为 1 至 64 个字符，且不含控制字符。",
+    ))
+}
+
+/// The keys of the CAs that members trust.
+fn trusted(id: &InstanceId, all: &InstanceCertificates) -> Result<BTreeSet<String>, Error> {
+    let authorities = [Some(&all.authority), all.outgoing.as_ref()].into_iter().flatten();
+    let key = |ca: &KeyPair| cetcd_pki::inspect(&ca.cert).map(|info| info.key_id);
+    authorities.map(key).collect::<Result<_, _>>().map_err(|error| unusable(id, &error))
+}
+
+/// Why is for the log only.
+pub(crate) fn unusable(id: &InstanceId, error: &cetcd_pki::Error) -> Error {
+    tracing::error!(instance = %id, %error, "cannot use the instance's CA");
+    Error::internal()
+}
+
+fn asks_for_none(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` does not use client certificates: `Https` or `ClientCertAuth` is off. Clients can connect without one."
+        ),
+        format!("实例 `{id}` 不使用客户端证书：`Https` 或 `ClientCertAuth` 未开启。客户端无需证书即可连接。"),
+    )
+}
+
+pub(crate) fn not_made(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is still being created. Try again when it is running. DescribeEtcdCreatingProgress shows the progress."
+        ),
+        format!("实例 `{id}` 仍在创建中，请在其运行后重试，可通过 DescribeEtcdCreatingProgress 查看进度。"),
+    )
+}
+
+fn being_replaced(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The CA of the instance `{id}` is being rotated, so a certificate issued now would stop working with the old CA. Try again when the task `rotate_credentials` has finished. DescribeEtcdTasks shows its progress."
+        ),
+        format!(
+            "实例 `{id}` 的 CA 正在轮换，现在签发的证书会随旧 CA 一起失效。请在 `rotate_credentials` 任务结束后重试，可通过 DescribeEtcdTasks 查看。"
+        ),
+    )
+}
+
+fn too_many(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` has reached the limit of {MOST} unexpired client certificates. Wait for some to expire, or invalidate them all with RotateEtcdCredentials."
+        ),
+        format!(
+            "实例 `{id}` 未到期的客户端证书已达 {MOST} 个的上限。请等待部分证书到期，或通过 RotateEtcdCredentials 使其全部失效。"
+        ),
+    )
+}

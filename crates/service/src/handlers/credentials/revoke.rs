@@ -1,0 +1,140 @@
+//! Revoking certificates that were issued for programs.
+
+use std::time::Duration;
+
+use cetcd_api::{
+    Code, Error,
+    actions::{RevokeEtcdCertificate, RevokeEtcdCertificateRequest, RevokeEtcdCertificateResponse},
+};
+use cetcd_core::{Instance, InstanceId, condition::ConditionKind};
+use cetcd_pki::Authority;
+use cetcd_store::{
+    Compare, Txn,
+    issued::{self, IssuedCertificate},
+    records::{self, InstanceCertificates, Record, Revocations},
+};
+use jiff::SignedDuration;
+
+use super::certificates::{not_made, unusable};
+use crate::{
+    Context, Handler, Service,
+    handlers::lookup::{being_deleted, time},
+};
+
+/// How long an answer waits for members to refuse the certificate.
+const IN_FORCE_WITHIN: Duration = Duration::from_secs(5);
+
+/// How long connections from before may last once that is so. The endpoint gives them half as long.
+const CONNECTIONS_LAST: SignedDuration = SignedDuration::from_secs(10);
+
+impl Handler<RevokeEtcdCertificate> for Service {
+    /// Answers once members refuse the certificate, or says that they do not yet.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: RevokeEtcdCertificateRequest,
+    ) -> Result<RevokeEtcdCertificateResponse, Error> {
+        let (id, number) = self.revoke(context, &request).await?;
+        let mut moved = self.view.subscribe();
+        let in_force = async { while !self.is_in_force(&id, number) && moved.changed().await.is_ok() {} };
+        let is_in_force = self.within(IN_FORCE_WITHIN, in_force).await.is_some();
+        let end_by = context.now.saturating_add(CONNECTIONS_LAST).unwrap_or(context.now);
+        Ok(RevokeEtcdCertificateResponse {
+            state: state(is_in_force).to_owned(),
+            connections_end_by: is_in_force.then(|| time(end_by)),
+        })
+    }
+}
+
+/// What is shown of a certificate that was revoked.
+pub(crate) fn state(is_in_force: bool) -> &'static str {
+    if is_in_force { "revoked" } else { "revoking" }
+}
+
+impl Service {
+    /// Whether members refuse what the instance's revocations up to `number` were about.
+    pub(crate) fn is_in_force(&self, id: &InstanceId, number: u64) -> bool {
+        self.view.status(id).is_some_and(|status| status.revocations >= number)
+    }
+
+    /// Puts the certificate on the instance's list, unless it is there. Answers which of the instance's revocations is its.
+    async fn revoke(
+        &self,
+        context: &Context,
+        request: &RevokeEtcdCertificateRequest,
+    ) -> Result<(InstanceId, u64), Error> {
+        // As openssl and browsers print it, too.
+        let serial = request.serial_number.replace(':', "").to_ascii_lowercase();
+        self.retry(&request.instance_id, || async {
+            let _alone = self.queues.enter(&request.instance_id).await;
+            let Record { value: instance, revision } = self.stored(context, &request.instance_id).await?;
+            let id = &instance.id;
+            let known = self.issued(id).await?;
+            let Some(certificate) = known.iter().find(|one| one.serial == serial) else {
+                return Err(unknown(id, &serial));
+            };
+            if let Some(number) = certificate.revocation {
+                return Ok(Some((instance.id, number)));
+            }
+            self.require_members_that_refuse(&instance)?;
+            let all = self.certificates(id).await?.ok_or_else(|| not_made(id))?;
+            let number = all.value.revocations.number + 1;
+            let revoked = known.iter().filter(|one| one.revocation.is_some() && one.until > context.now);
+            let serials: Vec<String> = revoked.chain([certificate]).map(|one| one.serial.clone()).collect();
+            let authority = &all.value.authority;
+            let list = Authority::from_pem(&authority.cert, &authority.key)
+                .and_then(|authority| authority.revoke(&serials, number, context.now))
+                .map_err(|error| unusable(id, &error))?;
+            let next = InstanceCertificates { revocations: Revocations { number, list }, ..all.value };
+            let certificate = IssuedCertificate { revocation: Some(number), ..certificate.clone() };
+            let key = records::certificates_key(id);
+            let txn = Txn::new()
+                .when(Compare::mod_revision(key.clone(), all.revision))
+                .when(Compare::mod_revision(records::instance_key(id), revision))
+                .then(records::put_secret(&self.sealer, &key, &records::encode(&next)))
+                .then(issued::put(&self.sealer, id, &certificate))
+                // Nothing of it changes: the controller looks at an instance whose record was written.
+                .then(records::put_instance(&instance));
+            Ok(self.commit(txn).await?.then_some((instance.id, number)))
+        })
+        .await
+    }
+
+    /// Members that an earlier release started read no list.
+    fn require_members_that_refuse(&self, instance: &Instance) -> Result<(), Error> {
+        let id = &instance.id;
+        if instance.spec.deleting {
+            return Err(being_deleted(id));
+        }
+        let status = self.view.status(id);
+        let mut conditions = status.iter().flat_map(|status| &status.conditions);
+        if conditions.any(|condition| condition.kind == ConditionKind::MembersRefreshed && !condition.holds) {
+            return Err(not_refreshed(id));
+        }
+        Ok(())
+    }
+}
+
+fn unknown(id: &InstanceId, serial: &str) -> Error {
+    Error::new(
+        Code::ResourceNotFound,
+        format!(
+            "The instance `{id}` has no client certificate with the serial number `{serial}`. It was never issued, or it expired long ago. List the certificates with DescribeEtcdCertificates."
+        ),
+        format!(
+            "实例 `{id}` 没有序列号为 `{serial}` 的客户端证书：该证书从未签发，或早已到期。可通过 DescribeEtcdCertificates 查看证书列表。"
+        ),
+    )
+}
+
+fn not_refreshed(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "A single certificate cannot be revoked yet: members of the instance `{id}` were started by an earlier cetcd release and do not check for revocation. Wait until they restart in the maintenance window, or replace all certificates now with RotateEtcdCredentials."
+        ),
+        format!(
+            "暂时无法吊销单个证书：实例 `{id}` 的成员由旧版本 cetcd 启动，不检查吊销状态。请等待成员在维护时段内重启，或通过 RotateEtcdCredentials 立即更换全部证书。"
+        ),
+    )
+}

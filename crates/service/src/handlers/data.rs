@@ -1,0 +1,8 @@
+//! Requests that reach a live cluster: its members, keys, leases, users and roles.
+
+pub(crate) mod clusters;
+pub(crate) mod edit;
+pub(crate) mod etcd_users;
+pub(crate) mod keys;
+pub(crate) mod members;
+pub(crate) mod rpc_methods;

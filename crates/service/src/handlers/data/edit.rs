@@ -1,0 +1,83 @@
+//! Correcting one key or lease by hand. They are the cluster's data: a member makes the change at once.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DeleteEtcdKey, DeleteEtcdKeyRequest, DeleteEtcdKeyResponse, RevokeEtcdLease, RevokeEtcdLeaseRequest,
+        RevokeEtcdLeaseResponse, SetEtcdKey, SetEtcdKeyRequest, SetEtcdKeyResponse,
+    },
+};
+use cetcd_core::Instance;
+use cetcd_etcd::{browse::KeyRange, edit::Edit};
+
+use super::{
+    clusters::{unconfirmed, unresponsive},
+    etcd_users::invalid,
+    keys::decoded,
+};
+use crate::{Context, Handler, KeyAccess, Service, dry_run};
+
+impl Handler<SetEtcdKey> for Service {
+    async fn handle(&self, context: &Context, request: SetEtcdKeyRequest) -> Result<SetEtcdKeyResponse, Error> {
+        let value = BASE64_STANDARD.decode(&request.content);
+        let value = Some(value.map_err(|_| invalid("Content", "must be base64-encoded", "应为 base64 编码"))?);
+        let edit = Edit::Key { key: decoded("Key", &request.key)?, value, mod_revision: request.mod_revision };
+        self.edit(context, &request.instance_id, &edit).await.map(|()| SetEtcdKeyResponse {})
+    }
+}
+
+impl Handler<DeleteEtcdKey> for Service {
+    async fn handle(&self, context: &Context, request: DeleteEtcdKeyRequest) -> Result<DeleteEtcdKeyResponse, Error> {
+        let edit = Edit::Key { key: decoded("Key", &request.key)?, value: None, mod_revision: request.mod_revision };
+        self.edit(context, &request.instance_id, &edit).await.map(|()| DeleteEtcdKeyResponse {})
+    }
+}
+
+impl Handler<RevokeEtcdLease> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: RevokeEtcdLeaseRequest,
+    ) -> Result<RevokeEtcdLeaseResponse, Error> {
+        let lease = u64::from_str_radix(&request.lease, 16);
+        let lease = lease.map_err(|_| invalid("Lease", "must be a hexadecimal lease ID", "应为十六进制的租约 ID"))?;
+        let edit = Edit::Revoke(lease.cast_signed());
+        self.edit(context, &request.instance_id, &edit).await.map(|()| RevokeEtcdLeaseResponse {})
+    }
+}
+
+impl Service {
+    async fn edit(&self, context: &Context, id: &str, edit: &Edit) -> Result<(), Error> {
+        let instance = self.visible(context, id)?;
+        self.key_access.require(KeyAccess::Write)?;
+        // It goes past the endpoint, which keeps clients out of an instance that is not paid for, restored or recovered.
+        self.require_paid(&instance)?;
+        self.require_unchanging(&instance)?;
+        if !self.is_as_read(&instance, edit).await? {
+            return Err(written_meanwhile());
+        }
+        if dry_run::is_under_way() {
+            return Ok(());
+        }
+        let done = self.clusters.edit(&instance, &self.answering(&instance.id), edit).await;
+        done.map_err(|error| unconfirmed(&instance.id, &error))?.then_some(()).ok_or_else(written_meanwhile)
+    }
+
+    /// What a dry run goes by. etcd compares once more when it makes the change.
+    async fn is_as_read(&self, instance: &Instance, edit: &Edit) -> Result<bool, Error> {
+        let Edit::Key { key, mod_revision, .. } = edit else { return Ok(true) };
+        let range = KeyRange { values: false, ..KeyRange::one(key.clone()) };
+        let page = self.clusters.keys(instance, &self.answering(&instance.id), &range).await;
+        let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
+        Ok(page.keys.first().map_or(0, |found| found.mod_revision) == *mod_revision)
+    }
+}
+
+fn written_meanwhile() -> Error {
+    Error::new(
+        Code::ResourceInUse,
+        "The key already exists, or was modified after you read it. Read its current value, then try again.",
+        "该键已存在，或在读取之后被修改过。请重新读取当前值后重试。",
+    )
+}

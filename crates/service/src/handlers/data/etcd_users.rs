@@ -1,0 +1,276 @@
+//! Users and roles of a cluster. They are its data: a change is made at once, by a member, and not by the controller.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DeleteEtcdRole, DeleteEtcdRoleRequest, DeleteEtcdRoleResponse, DeleteEtcdUser, DeleteEtcdUserRequest,
+        DeleteEtcdUserResponse, DescribeEtcdRoles, DescribeEtcdRolesRequest, DescribeEtcdRolesResponse,
+        DescribeEtcdUsers, DescribeEtcdUsersRequest, DescribeEtcdUsersResponse, SetEtcdRole, SetEtcdRoleRequest,
+        SetEtcdRoleResponse, SetEtcdUser, SetEtcdUserRequest, SetEtcdUserResponse,
+    },
+    structures::{EtcdPermission, EtcdRole, EtcdUser},
+};
+use cetcd_core::Instance;
+use cetcd_etcd::{
+    browse::KeyRange,
+    users::{Access, Change, Permission, Role, WantedUser},
+};
+
+use super::clusters::{part, unconfirmed, unresponsive};
+use crate::{Context, Handler, Service, dry_run};
+
+/// The user, and the role, that may do everything. This service uses them itself.
+const ROOT: &str = "root";
+
+impl Handler<DescribeEtcdUsers> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdUsersRequest,
+    ) -> Result<DescribeEtcdUsersResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let through = self.answering(&instance.id);
+        let part = part(request.offset, request.limit);
+        let users = self.clusters.users(&instance, &through, part);
+        let (users, auth_enabled) = tokio::try_join!(users, self.clusters.auth_enabled(&instance, &through))
+            .map_err(|reason| unresponsive(&instance.id, &reason))?;
+        Ok(DescribeEtcdUsersResponse {
+            users: Some(users.items.into_iter().map(|user| EtcdUser { name: user.name, roles: user.roles }).collect()),
+            total_count: users.total as u64,
+            auth_enabled,
+        })
+    }
+}
+
+impl Handler<DescribeEtcdRoles> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdRolesRequest,
+    ) -> Result<DescribeEtcdRolesResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let part = part(request.offset, request.limit);
+        let roles = self.clusters.roles(&instance, &self.answering(&instance.id), part).await;
+        let roles = roles.map_err(|reason| unresponsive(&instance.id, &reason))?;
+        let shown =
+            |role: Role| EtcdRole { name: role.name, permissions: role.permissions.iter().map(described).collect() };
+        Ok(DescribeEtcdRolesResponse {
+            roles: Some(roles.items.into_iter().map(shown).collect()),
+            total_count: roles.total as u64,
+        })
+    }
+}
+
+impl Handler<SetEtcdUser> for Service {
+    async fn handle(&self, context: &Context, request: SetEtcdUserRequest) -> Result<SetEtcdUserResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        if request.name == ROOT {
+            return Err(Error::new(
+                Code::OperationDenied,
+                "The etcd user `root` cannot be changed with this action. It always has only the role `root`. To change its password, call ModifyEtcdAttribute.",
+                "不能通过此接口修改 etcd 用户 `root`，它始终只拥有角色 `root`。如需修改其密码，请调用 ModifyEtcdAttribute。",
+            ));
+        }
+        let user = WantedUser {
+            name: request.name,
+            password: request.password.map(Into::into),
+            unknown_password: self.entropy.alphanumeric(32).into(),
+            roles: request.roles,
+        };
+        self.change_users(&instance, Change::SetUser(user)).await?;
+        Ok(SetEtcdUserResponse {})
+    }
+}
+
+impl Handler<SetEtcdRole> for Service {
+    async fn handle(&self, context: &Context, request: SetEtcdRoleRequest) -> Result<SetEtcdRoleResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        refuse_root(&request.name)?;
+        let mut permissions: Vec<Permission> = Vec::new();
+        for (number, permission) in request.permissions.iter().enumerate() {
+            let place = format!("Permissions.{number}");
+            let wanted = read(&place, permission)?;
+            if permissions.iter().any(|other| other.is_of_the_same_keys(&wanted)) {
+                return Err(invalid(
+                    &place,
+                    "an earlier permission covers exactly the same keys. Merge the two",
+                    "与前面的某项权限范围完全相同，请将两者合并",
+                ));
+            }
+            permissions.push(wanted);
+        }
+        self.change_users(&instance, Change::SetRole(Role { name: request.name, permissions })).await?;
+        Ok(SetEtcdRoleResponse {})
+    }
+}
+
+impl Handler<DeleteEtcdUser> for Service {
+    async fn handle(&self, context: &Context, request: DeleteEtcdUserRequest) -> Result<DeleteEtcdUserResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        refuse_root(&request.name)?;
+        self.change_users(&instance, Change::DeleteUser(request.name)).await?;
+        Ok(DeleteEtcdUserResponse {})
+    }
+}
+
+impl Handler<DeleteEtcdRole> for Service {
+    async fn handle(&self, context: &Context, request: DeleteEtcdRoleRequest) -> Result<DeleteEtcdRoleResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        refuse_root(&request.name)?;
+        self.change_users(&instance, Change::DeleteRole(request.name)).await?;
+        Ok(DeleteEtcdRoleResponse {})
+    }
+}
+
+impl Service {
+    async fn change_users(&self, instance: &Instance, change: Change) -> Result<(), Error> {
+        let change = match change {
+            change if !dry_run::is_under_way() => change,
+            Change::SetUser(user) => Change::Check(user.roles.unwrap_or_default()),
+            _ => Change::Check(Vec::new()),
+        };
+        match self.clusters.change_users(instance, &self.answering(&instance.id), &change).await {
+            Ok(()) => Ok(()),
+            Err(cetcd_etcd::Error::NoSuchRole { name }) => Err(Error::new(
+                Code::ResourceNotFound,
+                format!("The etcd role `{name}` does not exist. Create it with SetEtcdRole."),
+                format!("etcd 角色 `{name}` 不存在，请通过 SetEtcdRole 创建。"),
+            )),
+            Err(error) => Err(unconfirmed(&instance.id, &error)),
+        }
+    }
+}
+
+/// Without them no one could manage the others, and this service could not work on the cluster.
+fn refuse_root(name: &str) -> Result<(), Error> {
+    if name != ROOT {
+        return Ok(());
+    }
+    Err(Error::new(
+        Code::OperationDenied,
+        "The etcd user `root` and the role `root` cannot be changed or deleted, because cetcd uses them to manage the cluster.",
+        "etcd 用户 `root` 和角色 `root` 由 cetcd 用于管理集群，不能修改或删除。",
+    ))
+}
+
+pub(crate) fn invalid(place: &str, english: &str, chinese: &str) -> Error {
+    Error::new(Code::InvalidParameterValue, format!("`{place}`: {english}."), format!("`{place}`：{chinese}。"))
+}
+
+/// A permission as the API has it.
+fn described(permission: &Permission) -> EtcdPermission {
+    let Permission { access, from, to } = permission;
+    let begins = KeyRange::page(from.clone(), None, 0);
+    let (scope, key, end): (_, &[u8], &[u8]) = match to.as_slice() {
+        [] => ("key", from, &[]),
+        [0] if from.as_slice() == [0] => ("prefix", &[], &[]),
+        [0] => ("onward", from, &[]),
+        to if *to == *begins.to => ("prefix", from, &[]),
+        to => ("range", from, to),
+    };
+    let is_text = std::str::from_utf8(key).is_ok() && std::str::from_utf8(end).is_ok();
+    let text = |bytes: &[u8]| {
+        if is_text { String::from_utf8_lossy(bytes).into_owned() } else { BASE64_STANDARD.encode(bytes) }
+    };
+    EtcdPermission {
+        kind: match access {
+            Access::Read => "read",
+            Access::Write => "write",
+            Access::ReadWrite => "readwrite",
+        }
+        .to_owned(),
+        key: text(key),
+        scope: Some(scope.to_owned()),
+        range_end: (scope == "range").then(|| text(end)),
+        encoding: Some(if is_text { "utf-8" } else { "base64" }.to_owned()),
+    }
+}
+
+/// The reverse of that.
+fn read(place: &str, permission: &EtcdPermission) -> Result<Permission, Error> {
+    let bytes = |text: &str| match permission.encoding.as_deref() {
+        Some("base64") => BASE64_STANDARD.decode(text).map_err(|_| {
+            invalid(
+                place,
+                "`Key` and `RangeEnd` must be valid base64 if `Encoding` is base64",
+                "`Encoding` 为 base64 时，`Key` 和 `RangeEnd` 必须是有效的 base64 编码",
+            )
+        }),
+        _ => Ok(text.as_bytes().to_vec()),
+    };
+    let key = bytes(&permission.key)?;
+    let scope = permission.scope.as_deref().filter(|scope| !scope.is_empty()).unwrap_or("key");
+    let end = permission.range_end.as_deref().filter(|end| !end.is_empty());
+    if end.is_some() != (scope == "range") {
+        let english = "`RangeEnd` is required if `Scope` is range, and is not allowed otherwise";
+        return Err(invalid(place, english, "`Scope` 为 range 时必须设置 `RangeEnd`，其他情况下不能设置"));
+    }
+    if scope == "key" && key.is_empty() {
+        let english = "`Key` is empty. To cover all keys, set `Scope` to prefix";
+        return Err(invalid(place, english, "`Key` 为空；如需表示全部键，请将 `Scope` 设为 prefix"));
+    }
+    let (from, to) = match scope {
+        "key" => (key, Vec::new()),
+        "prefix" => {
+            let range = KeyRange::page(key, None, 0);
+            (range.from, range.to)
+        }
+        _ => (if key.is_empty() { vec![0] } else { key }, end.map(bytes).transpose()?.unwrap_or_else(|| vec![0])),
+    };
+    if scope == "range" && to <= from {
+        return Err(invalid(place, "`RangeEnd` must sort after `Key`", "`RangeEnd` 必须位于 `Key` 之后"));
+    }
+    let access = match permission.kind.as_str() {
+        "read" => Access::Read,
+        "write" => Access::Write,
+        _ => Access::ReadWrite,
+    };
+    Ok(Permission { access, from, to })
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    fn permission(from: &[u8], to: &[u8]) -> Permission {
+        Permission { access: Access::Read, from: from.to_vec(), to: to.to_vec() }
+    }
+
+    #[test]
+    fn what_is_shown_of_a_permission_can_be_sent_back() {
+        for (from, to, scope, key) in [
+            (&b"/a"[..], &b""[..], "key", "/a"),
+            (b"/a", b"/b", "prefix", "/a"),
+            (b"\0", b"\0", "prefix", ""),
+            (b"/a", b"\0", "onward", "/a"),
+            (b"/a", b"/c", "range", "/a"),
+            (b"\xff", b"", "key", "/w=="),
+            (b"/a\xff", b"/b", "prefix", "L2H/"),
+        ] {
+            let known = permission(from, to);
+            let shown = described(&known);
+            assert_eq!((shown.scope.as_deref(), shown.key.as_str()), (Some(scope), key));
+            assert_eq!(read("Permissions.0", &shown).unwrap(), known);
+        }
+    }
+
+    #[test]
+    fn a_permission_that_means_no_keys_is_refused_with_what_to_do() {
+        let refused = |key: &str, scope: &str, end: Option<&str>| {
+            let permission = EtcdPermission {
+                kind: "read".to_owned(),
+                key: key.to_owned(),
+                scope: Some(scope.to_owned()),
+                range_end: end.map(str::to_owned),
+                encoding: None,
+            };
+            read("Permissions.3", &permission).unwrap_err().to_string()
+        };
+        assert!(refused("", "key", None).contains("all keys"));
+        assert!(refused("/b", "range", Some("/a")).contains("must sort after"));
+        assert!(refused("/a", "range", None).contains("`Permissions.3`"));
+        assert!(refused("/a", "prefix", Some("/b")).contains("Scope"));
+    }
+}

@@ -1,0 +1,194 @@
+//! Looking at keys and leases of an instance, where the operator of the service allows that. Nothing is written, pages
+//! are short and have no values, and of a value only so much is shown: no request costs a cluster more than a small read.
+
+use base64::{Engine, prelude::BASE64_STANDARD};
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DescribeEtcdKeys, DescribeEtcdKeysRequest, DescribeEtcdKeysResponse, DescribeEtcdLeases,
+        DescribeEtcdLeasesRequest, DescribeEtcdLeasesResponse,
+    },
+    structures::{EtcdKey, EtcdLease},
+};
+use cetcd_etcd::browse::{FoundKey, FoundLease, KeyRange};
+use serde::Deserialize;
+
+use super::clusters::{part, unresponsive};
+use crate::{Context, Handler, Service};
+
+/// Keys a page where the request does not say.
+const PAGE: u32 = 50;
+/// Bytes of a value that are shown.
+const SHOWN: usize = 64 << 10;
+
+/// What may be done with the keys and leases of instances through the API, by callers whose policies allow it.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum KeyAccess {
+    /// Nothing: a user who may call the API need not be one who may read the data.
+    #[default]
+    Off,
+    /// They may be read.
+    Read,
+    /// They may be changed, too.
+    Write,
+}
+
+impl KeyAccess {
+    pub(crate) fn require(self, needed: Self) -> Result<(), Error> {
+        let (english, chinese, value) = match needed {
+            _ if self >= needed => return Ok(()),
+            Self::Write => ("Changing", "修改", "write"),
+            Self::Read | Self::Off => ("Reading", "读取", "read"),
+        };
+        let setting = format!("`console.keys = \"{value}\"`");
+        Err(Error::new(
+            Code::UnauthorizedOperation,
+            format!(
+                "{english} keys is turned off on this server. To turn it on, set {setting} in the server settings."
+            ),
+            format!("此服务器未开启键的{chinese}。如需开启，请在服务配置中设置 {setting}。"),
+        ))
+    }
+}
+
+impl Handler<DescribeEtcdKeys> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdKeysRequest,
+    ) -> Result<DescribeEtcdKeysResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        self.key_access.require(KeyAccess::Read)?;
+        let with_value = request.key.as_deref().is_some_and(|key| !key.is_empty());
+        let range = if let Some(key) = request.key.as_deref().filter(|key| !key.is_empty()) {
+            KeyRange::one(decoded("Key", key)?)
+        } else {
+            let after = request.after.as_deref().filter(|key| !key.is_empty());
+            let after = after.map(|key| decoded("After", key)).transpose()?;
+            let limit = request.limit.and_then(|limit| u32::try_from(limit).ok()).unwrap_or(PAGE);
+            KeyRange::page(request.prefix.unwrap_or_default().into_bytes(), after.as_deref(), limit)
+        };
+        let page = self.clusters.keys(&instance, &self.answering(&instance.id), &range).await;
+        let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
+        let next = page.keys.last().filter(|_| page.more && !with_value).map(|last| BASE64_STANDARD.encode(&last.key));
+        Ok(DescribeEtcdKeysResponse {
+            keys: Some(page.keys.into_iter().map(|key| shown(key, with_value)).collect()),
+            count: page.count,
+            next,
+            revision: page.revision,
+            writable: self.key_access == KeyAccess::Write,
+        })
+    }
+}
+
+impl Handler<DescribeEtcdLeases> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdLeasesRequest,
+    ) -> Result<DescribeEtcdLeasesResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        self.key_access.require(KeyAccess::Read)?;
+        let part = part(request.offset, request.limit);
+        let page = self.clusters.leases(&instance, &self.answering(&instance.id), part).await;
+        let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
+        let shown = |lease: FoundLease| EtcdLease {
+            lease: format!("{:x}", lease.id),
+            granted_seconds: lease.granted_seconds,
+            remaining_seconds: lease.remaining_seconds,
+            key_count: lease.key_count as u64,
+            keys: lease.keys.iter().map(|key| String::from_utf8_lossy(key).into_owned()).collect(),
+        };
+        Ok(DescribeEtcdLeasesResponse {
+            leases: Some(page.items.into_iter().map(shown).collect()),
+            total_count: page.total as u64,
+        })
+    }
+}
+
+/// The key that the parameter `name` holds.
+pub(crate) fn decoded(name: &str, text: &str) -> Result<Vec<u8>, Error> {
+    let decoded = BASE64_STANDARD.decode(text);
+    decoded.ok().filter(|key| !key.is_empty()).ok_or_else(|| {
+        Error::new(
+            Code::InvalidParameterValue,
+            format!(
+                "`{name}` must be a non-empty, base64-encoded key, such as the `Encoded` or `Next` value of a response."
+            ),
+            format!("`{name}` 应为非空的 base64 编码的键，例如响应中 `Encoded` 或 `Next` 的值。"),
+        )
+    })
+}
+
+fn shown(found: FoundKey, with_value: bool) -> EtcdKey {
+    let whole = found.value.len();
+    let value = with_value.then(|| Shown::of(&found.value));
+    EtcdKey {
+        key: String::from_utf8_lossy(&found.key).into_owned(),
+        encoded: BASE64_STANDARD.encode(&found.key),
+        version: found.version,
+        create_revision: found.create_revision,
+        mod_revision: found.mod_revision,
+        lease: (found.lease != 0).then(|| format!("{:x}", found.lease)),
+        value_encoding: value.as_ref().map(|value| value.encoding.to_owned()),
+        value_size: value.as_ref().map(|_| whole as u64),
+        truncated: value.as_ref().map(|value| value.bytes < whole),
+        value: value.map(|value| value.text),
+    }
+}
+
+/// A value as an answer in JSON can hold it.
+struct Shown {
+    text: String,
+    encoding: &'static str,
+    bytes: usize,
+}
+
+impl Shown {
+    fn of(value: &[u8]) -> Self {
+        let cut = &value[..value.len().min(SHOWN)];
+        let text = match std::str::from_utf8(cut) {
+            Ok(text) => Some(text),
+            // Cut within a character.
+            Err(error) if error.error_len().is_none() && cut.len() < value.len() => {
+                std::str::from_utf8(&cut[..error.valid_up_to()]).ok()
+            }
+            Err(_) => None,
+        };
+        // Control characters other than those of text are the mark of something binary.
+        let is_text = |text: &&str| !text.chars().any(|c| c.is_control() && !matches!(c, '\n' | '\r' | '\t'));
+        match text.filter(is_text) {
+            Some(text) => Self { text: text.to_owned(), encoding: "utf-8", bytes: text.len() },
+            None => Self { text: BASE64_STANDARD.encode(cut), encoding: "base64", bytes: cut.len() },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn text_is_shown_as_text_and_all_else_in_base64() {
+        for (value, text, encoding) in [
+            (&b"{\"a\":1}\n"[..], "{\"a\":1}\n", "utf-8"),
+            ("值".as_bytes(), "值", "utf-8"),
+            (b"", "", "utf-8"),
+            (b"k8s\0\n", "azhzAAo=", "base64"),
+            (b"\xff\xfe", "//4=", "base64"),
+            (b"a\xe5", "YeU=", "base64"),
+        ] {
+            let shown = Shown::of(value);
+            assert_eq!((shown.text.as_str(), shown.encoding, shown.bytes), (text, encoding, value.len()));
+        }
+    }
+
+    #[test]
+    fn a_long_value_is_cut_between_characters() {
+        let long = "值".repeat(SHOWN);
+        let shown = Shown::of(long.as_bytes());
+        assert_eq!(shown.encoding, "utf-8");
+        assert!(shown.bytes <= SHOWN && shown.bytes > SHOWN - 3 && long.starts_with(&shown.text));
+    }
+}

@@ -1,0 +1,67 @@
+//! DescribeEtcdMembers: what members say of themselves, all asked at once.
+
+use cetcd_api::{
+    Error,
+    actions::{DescribeEtcdMembers, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse},
+    structures::EtcdMemberState,
+};
+use cetcd_core::{
+    Instance,
+    status::{MemberPhase, MemberRecord},
+};
+use cetcd_etcd::MemberStatus;
+use futures::future::join_all;
+
+use crate::{Context, Handler, Service, handlers::monitoring::health::UNKNOWN_MEMBER};
+
+impl Handler<DescribeEtcdMembers> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdMembersRequest,
+    ) -> Result<DescribeEtcdMembersResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let status = self.view.status(&instance.id);
+        let records = status.as_ref().map_or(&[][..], |status| &status.members);
+        let all = join_all(records.iter().map(|member| self.clusters.status(&instance, member))).await;
+        let furthest = all.iter().flatten().map(applied).max().unwrap_or(0);
+        let is_out_of_date = self.is_out_of_date(&instance, context.now);
+        let members = records.iter().zip(all).map(|(record, status)| {
+            let status = status.inspect_err(|reason| {
+                tracing::debug!(member = record.ordinal, instance = %instance.id, reason, "a member is not responding");
+            });
+            let is_unknown = is_out_of_date && status.is_err() && record.phase == MemberPhase::Running;
+            let member = shown(&instance, record, status.ok().as_ref(), furthest);
+            if is_unknown { EtcdMemberState { status: UNKNOWN_MEMBER.to_owned(), ..member } } else { member }
+        });
+        Ok(DescribeEtcdMembersResponse { members: Some(members.collect()) })
+    }
+}
+
+/// How far a member is in the log that all of them share.
+fn applied(status: &MemberStatus) -> u64 {
+    status.applied_index.unwrap_or(status.raft_index)
+}
+
+fn shown(instance: &Instance, record: &MemberRecord, status: Option<&MemberStatus>, furthest: u64) -> EtcdMemberState {
+    let scheme = if instance.spec.security.https { "https" } else { "http" };
+    let role = |status: &MemberStatus| match (status.leader_id == Some(status.member_id), status.learner) {
+        (true, _) => "Leader",
+        (false, true) => "Learner",
+        (false, false) => "Voter",
+    };
+    EtcdMemberState {
+        name: instance.id.member_name(record.ordinal),
+        zone: record.zone.clone(),
+        status: record.phase.as_str().to_owned(),
+        endpoint: format!("{scheme}://{}", record.client),
+        role: status.map(|status| role(status).to_owned()),
+        version: status.map(|status| format!("v{}", status.version)),
+        raft_term: status.map(|status| status.raft_term),
+        raft_index: status.map(|status| status.raft_index),
+        lag: status.map(|status| furthest.saturating_sub(applied(status))),
+        revision: status.map(|status| u64::try_from(status.revision).unwrap_or(0)),
+        database_size: status.map(|status| status.database_bytes),
+        database_in_use: status.and_then(|status| status.database_bytes_in_use),
+    }
+}

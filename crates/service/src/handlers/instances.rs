@@ -1,0 +1,16 @@
+//! Creating, describing, changing and deleting instances.
+
+pub(crate) mod attributes;
+pub(crate) mod configuration;
+pub(crate) mod create;
+pub(crate) mod delete;
+pub(crate) mod describe;
+pub(crate) mod internet;
+pub(crate) mod offers;
+pub(crate) mod operations;
+pub(crate) mod parameters;
+pub(crate) mod protection;
+pub(crate) mod recover;
+pub(crate) mod resize;
+pub(crate) mod runtimes;
+pub(crate) mod settings;

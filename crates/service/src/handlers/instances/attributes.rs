@@ -1,0 +1,177 @@
+//! ModifyEtcdAttribute: name, description, subnets, etcd's authentication and what becomes of the backups.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DisableEtcdAuth, DisableEtcdAuthRequest, DisableEtcdAuthResponse, ModifyEtcdAttribute,
+        ModifyEtcdAttributeRequest, ModifyEtcdAttributeResponse,
+    },
+};
+use cetcd_core::{Instance, InstanceId, internet::is_guarded, task::TaskKind};
+use cetcd_store::{Compare, records};
+
+use super::{internet::needs_auth, parameters};
+use crate::{
+    Context, Handler, Service,
+    changes::{
+        commit::store_error,
+        converge::{ChangeOptions, Secret},
+    },
+    handlers::lookup::being_deleted,
+};
+
+/// The longest password in bytes: etcd hashes it with bcrypt, which reads no more.
+const LONGEST_PASSWORD: usize = 72;
+
+impl Handler<ModifyEtcdAttribute> for Service {
+    /// A request either takes effect whole or changes nothing. What already is so is no change.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ModifyEtcdAttributeRequest,
+    ) -> Result<ModifyEtcdAttributeResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        if request.password.as_ref().is_some_and(|password| password.len() > LONGEST_PASSWORD) {
+            return Err(Error::wrong_value("[redacted]", "Password").expected(
+                format!("at most {LONGEST_PASSWORD} bytes in UTF-8"),
+                format!("UTF-8 编码后最多 {LONGEST_PASSWORD} 字节"),
+            ));
+        }
+        if request.enable_auth == Some(false) && self.auth_is_on(&instance).await == Some(true) {
+            return Err(stays_on(&instance.id));
+        }
+        self.retry(&request.instance_id, || async {
+            let given = match &request.password {
+                Some(password) => Some(self.sealed(&instance.id, password).await?),
+                None => None,
+            };
+            let (generation, secret) = given.map_or((None, None), |given| (Some(given.generation), given.secret));
+            let change = |instance: &mut Instance| self.change(instance, &request, generation);
+            let kind = TaskKind::ModifyAttribute;
+            let with = ChangeOptions { secret, ..ChangeOptions::default() };
+            let is_written = self.try_converge(context, &request.instance_id, kind, change, with).await?;
+            Ok(is_written.then_some(ModifyEtcdAttributeResponse {}))
+        })
+        .await
+    }
+}
+
+impl Handler<DisableEtcdAuth> for Service {
+    /// Turned off once. Where it is turned on by hand later, it stays on.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DisableEtcdAuthRequest,
+    ) -> Result<DisableEtcdAuthResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        if self.auth_is_on(&instance).await != Some(false) {
+            let change = |instance: &mut Instance| {
+                let spec = &mut instance.spec;
+                (spec.auth.enabled, spec.auth.off_asked) = (None, instance.generation + 1);
+                if spec.internet.is_some() && !is_guarded(spec.security, spec.auth) {
+                    return Err(needs_auth(&instance.id));
+                }
+                if spec.deleting { Err(being_deleted(&instance.id)) } else { Ok(()) }
+            };
+            self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, change).await?;
+        }
+        Ok(DisableEtcdAuthResponse {})
+    }
+}
+
+/// A password of a request.
+struct Given {
+    /// Which one of the instance's it is.
+    generation: u64,
+    /// What is written, where it is not the last one already.
+    secret: Option<Secret>,
+}
+
+impl Service {
+    fn change(
+        &self,
+        instance: &mut Instance,
+        request: &ModifyEtcdAttributeRequest,
+        password_generation: Option<u64>,
+    ) -> Result<(), Error> {
+        let before = instance.spec.clone();
+        let spec = &mut instance.spec;
+        if let Some(name) = &request.name {
+            spec.name.clone_from(name);
+        }
+        if let Some(description) = &request.description {
+            spec.description.clone_from(description);
+        }
+        if let Some(subnets) = request.subnet_ids.as_ref().filter(|subnets| !subnets.is_empty()) {
+            parameters::check_subnets(&spec.vpc_id, subnets, &instance.region, &self.networks)?;
+            spec.subnet_ids.clone_from(subnets);
+        }
+        if let Some(delete_backups) = request.enable_delete_cos {
+            spec.delete_backups = delete_backups;
+        }
+        if let Some(generation) = password_generation {
+            spec.auth.password_generation = generation;
+        }
+        if request.enable_auth == Some(true) {
+            if spec.auth.password_generation == 0 {
+                return Err(no_password(&instance.id));
+            }
+            spec.auth.enabled = Some(true);
+        }
+        if spec.deleting && *spec != before {
+            return Err(being_deleted(&instance.id));
+        }
+        Ok(())
+    }
+
+    /// Whether etcd's authentication is on: as the owner wants it, else as a member says; `None` where none does.
+    async fn auth_is_on(&self, instance: &Instance) -> Option<bool> {
+        if instance.spec.auth.enabled == Some(true) {
+            return Some(true);
+        }
+        let members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
+        let asked = self.clusters.auth_enabled(instance, &members).await;
+        asked
+            .inspect_err(
+                |error| tracing::debug!(instance = %instance.id, %error, "cannot determine whether etcd authentication is on"),
+            )
+            .ok()
+    }
+
+    /// Adds `password` to those that root of the instance was given.
+    async fn sealed(&self, id: &InstanceId, password: &str) -> Result<Given, Error> {
+        let known = records::root_passwords(self.store.as_ref(), &self.sealer, id).await;
+        let known = known.map_err(|error| store_error("read the passwords of an instance", &error))?;
+        let mut passwords = known.value;
+        if let Some(generation) = passwords.generation_of_newest(password) {
+            return Ok(Given { generation, secret: None });
+        }
+        let applied = self.view.status(id).and_then(|status| status.root_password).map(|applied| applied.generation);
+        let generation = passwords.add(password, applied);
+        let replaces = Compare::mod_revision(records::root_passwords_key(id), known.revision);
+        let write = records::put_root_passwords(&self.sealer, id, &passwords);
+        Ok(Given { generation, secret: Some(Secret { replaces, write }) })
+    }
+}
+
+fn stays_on(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "Authentication is on for the instance `{id}`, and `EnableAuth: false` cannot turn it off. This protects the data from clients that send default values for every field. To turn it off, call DisableEtcdAuth or run `cetcd auth disable {id}`."
+        ),
+        format!(
+            "实例 `{id}` 已启用认证，`EnableAuth: false` 不会将其关闭，以免自动填充全部字段的客户端误开放数据。如需关闭，请使用 DisableEtcdAuth 或 `cetcd auth disable {id}`。"
+        ),
+    )
+}
+
+fn no_password(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "`EnableAuth` requires a password for the etcd user root, and the instance `{id}` has none stored. Set `Password` in the same request."
+        ),
+        format!("启用 `EnableAuth` 需要 root 账号密码，而实例 `{id}` 尚未设置，请同时传入 `Password`。"),
+    )
+}

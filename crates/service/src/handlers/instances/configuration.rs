@@ -1,0 +1,104 @@
+//! ModifyEtcdConfiguration: compaction, sizing, billing and monitoring.
+
+use cetcd_api::{
+    Error,
+    actions::{ModifyEtcdConfiguration, ModifyEtcdConfigurationRequest, ModifyEtcdConfigurationResponse},
+    values::ChargeType,
+};
+use cetcd_core::{
+    Instance,
+    instance::{Charge, Resources},
+    lease,
+    prometheus::wanted_by,
+    reason::Fact,
+    task::TaskKind,
+};
+
+use super::parameters;
+use crate::{
+    Context, Handler, Service,
+    changes::converge::{ChangeOptions, Overtakes},
+    handlers::monitoring::selection::{self, Watch},
+};
+
+impl Handler<ModifyEtcdConfiguration> for Service {
+    /// What is left out stays as it is. A request takes effect whole or changes nothing.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ModifyEtcdConfigurationRequest,
+    ) -> Result<ModifyEtcdConfigurationResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let vpc = self.networks.vpc(&instance.region, &instance.spec.vpc_id);
+        let watch = request.monitor_settings.map(|wanted| selection::watch(wanted, vpc)).transpose()?.flatten();
+        let compaction = request.auto_compaction_settings.map(parameters::auto_compaction).transpose()?;
+        let sizing = request.instance_config.map(|config| {
+            let number = |n: u64, name: &str| {
+                u32::try_from(n).ok().filter(|n| *n > 0).ok_or_else(|| Error::wrong_value(n, name))
+            };
+            let resources = Resources {
+                cpu: number(config.cpu, "InstanceConfig.Cpu")?,
+                memory_gib: number(config.mem, "InstanceConfig.Mem")?,
+            };
+            Ok::<_, Error>((resources, parameters::size(config.size, "InstanceConfig.Size")?))
+        });
+        let sizing = sizing.transpose()?;
+        let charge = match (request.charge_type, request.prepaid_config) {
+            (None, None) => None,
+            // The settings of a period alone are about the way that the instance is paid for already.
+            (None, Some(_)) if instance.spec.charge.kind != lease::PREPAID => None,
+            (None, prepaid) => Some(parameters::charge(Some(ChargeType::Prepaid), prepaid, "PrepaidConfig")?),
+            (kind, prepaid) => Some(parameters::charge(kind, prepaid, "PrepaidConfig")?),
+        };
+        let (id, kind) = (&request.instance_id, TaskKind::ModifyConfiguration);
+        self.retry(id, || async {
+            let mut with = ChangeOptions::default();
+            let mut monitor = None;
+            if let Some(watch) = &watch {
+                let current = self.stored(context, id).await?.value;
+                // The same as before needs no observation of whether it serves: nothing is changed.
+                if !is_same(&current, watch) {
+                    let (chosen, extra) = self.choose(context, watch).await?;
+                    monitor = Some(chosen);
+                    with.extra = extra;
+                    // While one that was chosen does not come, another can be chosen.
+                    with.overtakes = Some(Overtakes::failing(kind, Fact::OvertakenByConfiguration));
+                }
+            }
+            let alter = |instance: &mut Instance| {
+                let spec = &mut instance.spec;
+                if let Some(compaction) = &compaction {
+                    spec.auto_compaction.clone_from(compaction);
+                }
+                if let Some((resources, size)) = sizing {
+                    spec.resources = Some(resources);
+                    spec.size = size;
+                }
+                if let Some(charge) = &charge {
+                    // What is paid for already is not lost to other settings of the period.
+                    let paid_until = match charge.period {
+                        Some(_) if spec.charge.kind == lease::PREPAID => spec.charge.paid_until,
+                        Some(period) => lease::after(context.now, period),
+                        None => None,
+                    };
+                    spec.charge = Charge { paid_until, ..Charge::clone(charge) };
+                }
+                if let Some(monitor) = &monitor {
+                    spec.monitor.clone_from(monitor);
+                }
+                Ok(())
+            };
+            let is_written = self.try_converge(context, id, kind, alter, with).await?;
+            Ok(is_written.then_some(ModifyEtcdConfigurationResponse {}))
+        })
+        .await
+    }
+}
+
+fn is_same(current: &Instance, watch: &Watch) -> bool {
+    match watch {
+        Watch::Unwatched => wanted_by(current).is_none(),
+        Watch::Existing(id) => wanted_by(current) == Some(id),
+        Watch::New(_) => false,
+    }
+}

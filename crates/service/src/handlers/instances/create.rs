@@ -1,0 +1,163 @@
+//! CreateEtcdInstance: accepts an instance. The controller makes it.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{CreateEtcdInstance, CreateEtcdInstanceRequest, CreateEtcdInstanceResponse},
+};
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId, Task,
+    instance::{DEFAULT_DISK_SIZE_GB, Spec},
+    network::{Networks, Vpc},
+    task::TaskKind,
+};
+use cetcd_store::{Compare, Op, Store, Txn, records, retry};
+use zeroize::Zeroizing;
+
+use super::parameters;
+use crate::{
+    Context, Handler, Service,
+    changes::{
+        commit::{ATTEMPTS, store_error},
+        ownership,
+    },
+    handlers::monitoring::selection::{self, Watch},
+};
+
+/// What a creation asks for, checked.
+pub(crate) struct Wanted {
+    /// The desired state.
+    pub spec: Spec,
+    /// The password that backups use.
+    pub backup_password: Option<Zeroizing<String>>,
+    /// Which Prometheus is to watch it.
+    pub watch: Watch,
+}
+
+impl Wanted {
+    pub fn read(
+        request: CreateEtcdInstanceRequest,
+        region: &str,
+        networks: &Networks,
+        offered: &[EtcdVersion],
+    ) -> Result<Self, Error> {
+        let vpc = parameters::check_subnets(&request.vpc_id, &request.subnet_ids, region, networks)?;
+        parameters::check_subnet(vpc, &request.service_subnet_id)?;
+        let version = parameters::version(&request.etcd_version, offered)?;
+        let advanced = request.advanced_settings.unwrap_or_default();
+        let security = parameters::security(advanced.security_settings)?;
+        let auto_compaction = advanced.auto_compaction_settings.map(parameters::auto_compaction).transpose()?.flatten();
+        let watch = advanced.monitor_settings.map(|wanted| selection::watch(wanted, Some(vpc))).transpose()?;
+        parameters::check_bucket(advanced.backup_settings.as_ref(), "AdvancedSettings.BackupSettings")?;
+        let (backup, backup_password) = advanced.backup_settings.map_or_else(Default::default, parameters::backup);
+        let charge = parameters::charge(request.charge_type, request.charge_prepaid, "ChargePrepaid")?;
+        let spec = Spec {
+            name: request.name,
+            description: request.description.unwrap_or_default(),
+            vpc_id: request.vpc_id,
+            service_subnet_id: request.service_subnet_id,
+            subnet_ids: request.subnet_ids,
+            size: parameters::size(request.size, "Size")?,
+            security,
+            auto_compaction,
+            backup,
+            // Chosen with the transaction that makes the instance.
+            monitor: None,
+            custom_domains: parameters::domains(advanced.custom_domains.as_deref().unwrap_or_default()),
+            custom_ips: parameters::addresses(advanced.custom_ips.as_deref(), "AdvancedSettings.CustomIPs")?,
+            charge,
+            disk_size_gb: match request.disk_size {
+                None => DEFAULT_DISK_SIZE_GB,
+                Some(size) => u32::try_from(size).map_err(|_| Error::wrong_value(size, "DiskSize"))?,
+            },
+            deletion_protection: request.deletion_protection.unwrap_or(false),
+            ..Spec::new(version)
+        };
+        Ok(Self { spec, backup_password, watch: watch.flatten().unwrap_or_default() })
+    }
+}
+
+impl Handler<CreateEtcdInstance> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: CreateEtcdInstanceRequest,
+    ) -> Result<CreateEtcdInstanceResponse, Error> {
+        let wanted = Wanted::read(request, &context.region, &self.networks, &self.offered())?;
+        let id = self.create(context, &wanted, TaskKind::CreateInstance).await?;
+        Ok(CreateEtcdInstanceResponse { instance_id: id.into() })
+    }
+}
+
+/// Others took every place that was looked at.
+fn overtaken() -> Error {
+    Error::new(
+        Code::ResourceInUse,
+        "The request conflicted with other requests that are creating instances. Try again.",
+        "该请求与其他创建实例的请求冲突，请重试。",
+    )
+}
+
+impl Service {
+    /// Accepts an instance. `kind` is the task that shows how far it is.
+    pub(crate) async fn create(&self, context: &Context, wanted: &Wanted, kind: TaskKind) -> Result<InstanceId, Error> {
+        // A try fails where another creation of the account was quicker. Each of those takes a place, so after as
+        // many failures as there are places the next try finds that none is left.
+        let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);
+        retry(attempts, || self.try_create(context, wanted, kind)).await?.ok_or_else(overtaken)
+    }
+
+    /// `None` where another creation of this account and region came between, or the drawn ID is taken.
+    async fn try_create(
+        &self,
+        context: &Context,
+        wanted: &Wanted,
+        kind: TaskKind,
+    ) -> Result<Option<InstanceId>, Error> {
+        // Every creation moves this key. The view counts all of them up to its revision, and the transaction holds
+        // only while it has not moved on: two creations never take the same place.
+        let quota_key = records::quota_key(&context.account, &context.region);
+        let last = self.store.get(&quota_key).await.map_err(|error| store_error("read a quota", &error))?;
+        let revision = last.map_or(0, |entry| entry.mod_revision);
+        self.require_view(revision).await?;
+        let limit = self.limits.instances_per_region;
+        if self.view.count_of(&context.account, &context.region) >= limit {
+            return Err(quota_reached(limit, &context.region));
+        }
+
+        let (monitor, extra) = self.choose(context, &wanted.watch).await?;
+        let kubernetes = self.networks.vpc(&context.region, &wanted.spec.vpc_id).and_then(Vpc::on_kubernetes);
+        let instance = Instance {
+            id: InstanceId::draw(self.entropy.as_ref()),
+            account: context.account.as_ref().to_owned(),
+            region: context.region.as_ref().to_owned(),
+            created_at: context.now,
+            generation: 1,
+            spec: Spec { monitor, kubernetes, owner: ownership::owner(context), ..wanted.spec.clone() },
+        };
+        self.require_runtime(None, &instance.spec)?;
+        let task = Task::accepted(self.entropy.uuid(), kind, &instance, context.now);
+        let id = instance.id.clone();
+        let mut txn = Txn::new()
+            .when(Compare::mod_revision(&quota_key, revision))
+            .when(Compare::absent(records::instance_key(&id)))
+            .when(Compare::absent(records::task_key(&task)))
+            .then(records::put_instance(&instance))
+            .then(records::put_task(&task))
+            .then(Op::put(&quota_key, id.as_str().to_owned()));
+        if let Some(password) = &wanted.backup_password {
+            let key = records::backup_password_key(&id);
+            txn = txn.then(records::put_secret(&self.sealer, &key, password.as_bytes()));
+        }
+        Ok(self.commit(extra.join(txn)).await?.then_some(id))
+    }
+}
+
+fn quota_reached(limit: usize, region: &str) -> Error {
+    Error::new(
+        Code::LimitExceededQuotaEtcdLimit,
+        format!(
+            "The account has reached its quota of {limit} etcd instances in the region `{region}`. Delete an instance, or ask the server's operator to raise the quota."
+        ),
+        format!("账号在地域 `{region}` 的 etcd 实例数已达到配额 {limit}。请删除实例，或联系服务运维人员提高配额。"),
+    )
+}

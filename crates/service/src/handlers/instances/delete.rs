@@ -1,0 +1,89 @@
+//! DeleteEtcdInstance: marks an instance for deletion; the controller takes it down.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{DeleteEtcdInstance, DeleteEtcdInstanceRequest, DeleteEtcdInstanceResponse},
+};
+use cetcd_core::{
+    Instance, Task,
+    reason::Fact,
+    task::{TaskKind, TaskState},
+};
+use cetcd_store::{
+    Compare, Store, Txn,
+    records::{self, Record},
+};
+use jiff::Timestamp;
+
+use crate::{Context, Handler, Service, changes::commit::store_error};
+
+impl Handler<DeleteEtcdInstance> for Service {
+    /// Does not wait for other tasks: it ends them in the transaction that accepts the deletion, so that two tasks
+    /// are never under way together.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DeleteEtcdInstanceRequest,
+    ) -> Result<DeleteEtcdInstanceResponse, Error> {
+        self.retry(&request.instance_id, || async {
+            let _alone = self.queues.enter(&request.instance_id).await;
+            let current = self.stored(context, &request.instance_id).await?;
+            if current.value.spec.deleting {
+                return Ok(Some(DeleteEtcdInstanceResponse {}));
+            }
+            if current.value.spec.deletion_protection {
+                return Err(protected(&current.value));
+            }
+            let mut instance = current.value.clone();
+            instance.spec.deleting = true;
+            crate::changes::ownership::require_owner(context, &current.value.spec, &instance.spec)?;
+            instance.generation += 1;
+            let txn = Txn::new()
+                .when(Compare::mod_revision(records::instance_key(&instance.id), current.revision))
+                .then(records::put_instance(&instance));
+            let txn = self.fail_tasks(txn, &instance, Fact::OvertakenByDeletion, context.now).await?;
+            let task = Task::accepted(self.entropy.uuid(), TaskKind::DeleteInstance, &instance, context.now);
+            let txn = txn.when(Compare::absent(records::task_key(&task))).then(records::put_task(&task));
+            Ok(self.commit(txn).await?.then_some(DeleteEtcdInstanceResponse {}))
+        })
+        .await
+    }
+}
+
+impl Service {
+    /// The transaction that also ends the tasks of an instance that go on.
+    pub(crate) async fn fail_tasks(
+        &self,
+        mut txn: Txn,
+        instance: &Instance,
+        why: Fact,
+        now: Timestamp,
+    ) -> Result<Txn, Error> {
+        for Record { value: mut task, revision } in self.tasks_under_way(instance).await? {
+            task.fail(why.clone(), now);
+            let key = records::task_key(&task);
+            txn = txn.when(Compare::mod_revision(key, revision)).then(records::put_task(&task));
+        }
+        Ok(txn)
+    }
+
+    /// The tasks of an instance that go on, with their revisions. A task is accepted in the transaction that changes
+    /// its instance, so a transaction that names the revision of the instance read before has missed none.
+    pub(crate) async fn tasks_under_way(&self, instance: &Instance) -> Result<Vec<Record<Task>>, Error> {
+        let failed = |error| store_error("read the tasks of an instance", &error);
+        let range = self.store.range(&records::tasks_prefix(&instance.id)).await.map_err(failed)?;
+        let tasks = range.entries.iter().map(records::decode::<Task>).collect::<Result<Vec<_>, _>>().map_err(failed)?;
+        Ok(tasks.into_iter().filter(|task| task.value.state == TaskState::Process).collect())
+    }
+}
+
+fn protected(instance: &Instance) -> Error {
+    let id = &instance.id;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is protected from deletion. Turn off deletion protection with DisableEtcdInstanceDeletionProtection first."
+        ),
+        format!("实例 `{id}` 已开启删除保护，请先通过 DisableEtcdInstanceDeletionProtection 关闭。"),
+    )
+}

@@ -1,0 +1,175 @@
+//! EnableEtcdInternet, DisableEtcdInternet and DescribeEtcdInternet: reaching an instance from outside.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DescribeEtcdInternet, DescribeEtcdInternetRequest, DescribeEtcdInternetResponse, DisableEtcdInternet,
+        DisableEtcdInternetRequest, DisableEtcdInternetResponse, EnableEtcdInternet, EnableEtcdInternetRequest,
+        EnableEtcdInternetResponse,
+    },
+};
+use cetcd_core::{
+    InstanceId,
+    condition::ConditionKind,
+    instance::Internet,
+    internet::{is_guarded, network},
+    reason::Fact,
+    task::TaskKind,
+};
+use ipnet::IpNet;
+
+use crate::{
+    Context, Handler, Service,
+    changes::converge::{ChangeOptions, Overtakes},
+};
+
+impl Handler<EnableEtcdInternet> for Service {
+    /// The same networks again are no change.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: EnableEtcdInternetRequest,
+    ) -> Result<EnableEtcdInternetResponse, Error> {
+        self.visible(context, &request.instance_id)?;
+        let wanted = Internet { allowed: networks(&request.allowed_networks)? };
+        self.converge(context, &request.instance_id, TaskKind::EnableInternet, |instance| {
+            if instance.spec.internet.as_ref() == Some(&wanted) {
+                return Ok(());
+            }
+            // On Kubernetes a load balancer gives the address.
+            let takes_port = instance.spec.kubernetes.is_none();
+            if takes_port && self.limits.public_ports == 0 {
+                return Err(not_configured());
+            }
+            if !is_guarded(instance.spec.security, instance.spec.auth) {
+                return Err(unguarded(&instance.id));
+            }
+            if takes_port
+                && instance.spec.internet.is_none()
+                && self.open_instances(&instance.id) >= self.limits.public_ports
+            {
+                return Err(no_port_left(self.limits.public_ports));
+            }
+            instance.spec.internet = Some(wanted.clone());
+            Ok(())
+        })
+        .await?;
+        Ok(EnableEtcdInternetResponse {})
+    }
+}
+
+impl Handler<DisableEtcdInternet> for Service {
+    /// Does not wait for a task that opens the address and cannot: it takes that one's place.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DisableEtcdInternetRequest,
+    ) -> Result<DisableEtcdInternetResponse, Error> {
+        let id = &request.instance_id;
+        self.retry(id, || async {
+            let overtakes = Overtakes::failing(TaskKind::EnableInternet, Fact::PublicAddressAbandoned);
+            let close = |instance: &mut cetcd_core::Instance| {
+                instance.spec.internet = None;
+                Ok(())
+            };
+            let with = ChangeOptions { overtakes: Some(overtakes), ..ChangeOptions::default() };
+            let is_written = self.try_converge(context, id, TaskKind::DisableInternet, close, with).await?;
+            Ok(is_written.then_some(DisableEtcdInternetResponse {}))
+        })
+        .await
+    }
+}
+
+impl Handler<DescribeEtcdInternet> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdInternetRequest,
+    ) -> Result<DescribeEtcdInternetResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let status = self.view.status(&instance.id);
+        let wanted = instance.spec.internet.as_ref();
+        let serving = status.as_ref().and_then(|status| {
+            status.conditions.iter().find(|condition| condition.kind == ConditionKind::PublicAddressServing)
+        });
+        let address = status.as_ref().and_then(|status| status.public.as_ref()).filter(|_| wanted.is_some());
+        let open = address.is_some_and(|address| address.opened) && serving.is_some_and(|condition| condition.holds);
+        let scheme = if instance.spec.security.https { "https" } else { "http" };
+        let reason = serving.filter(|condition| !condition.holds).map(|condition| context.text(&condition.reason));
+        Ok(DescribeEtcdInternetResponse {
+            enabled: wanted.is_some(),
+            open,
+            endpoint: address.map(|address| format!("{scheme}://{}", address.host_and_port())),
+            allowed_networks: wanted.map(|wanted| wanted.allowed.iter().map(ToString::to_string).collect()),
+            reason: reason.filter(|_| wanted.is_some() && !open).unwrap_or_default(),
+        })
+    }
+}
+
+impl Service {
+    /// How many others hold a public address, or are about to.
+    fn open_instances(&self, id: &InstanceId) -> usize {
+        let others = self.view.instances_where(|other| other.id != *id && other.spec.kubernetes.is_none());
+        let holds = |other: &InstanceId| self.view.status(other).is_some_and(|status| status.public.is_some());
+        others.iter().filter(|other| other.spec.internet.is_some() || holds(&other.id)).count()
+    }
+}
+
+/// Each network once, in order.
+fn networks(texts: &[String]) -> Result<Vec<IpNet>, Error> {
+    let read = |(index, text): (usize, &String)| {
+        network(text).ok_or_else(|| {
+            Error::wrong_value(text, format_args!("AllowedNetworks.{index}")).expected(
+                "an IP address, or a CIDR network with no host bits set (10.0.0.0/8, not 10.0.0.1/8)",
+                "IP 地址，或主机位全为 0 的 CIDR 网段（如 10.0.0.0/8，而非 10.0.0.1/8）",
+            )
+        })
+    };
+    let mut all: Vec<IpNet> = texts.iter().enumerate().map(read).collect::<Result<_, _>>()?;
+    all.sort_unstable();
+    all.dedup();
+    Ok(all)
+}
+
+fn not_configured() -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        "Public access is not configured on this server. Set `internet.address` and `internet.ports` in the server settings (CETCD_INTERNET_ADDRESS and CETCD_INTERNET_PORTS).",
+        "此服务器未配置公网访问。请在服务配置中设置 `internet.address` 与 `internet.ports`（CETCD_INTERNET_ADDRESS 与 CETCD_INTERNET_PORTS）。",
+    )
+}
+
+fn unguarded(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "Public access cannot be enabled, because the instance `{id}` accepts anonymous clients: `Https` or `ClientCertAuth` is off, and so is etcd authentication. Turn on authentication first: call ModifyEtcdAttribute with `EnableAuth` and `Password`."
+        ),
+        format!(
+            "实例 `{id}` 未开启 `Https` 或 `ClientCertAuth`，也未启用 etcd 认证，不能开放公网访问。请先通过 ModifyEtcdAttribute 设置 `EnableAuth` 与 `Password`。"
+        ),
+    )
+}
+
+/// The refusal to take away all that stands between a cluster and the public.
+pub(crate) fn needs_auth(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "Authentication cannot be turned off: the instance `{id}` has public access and does not require client certificates, so anyone could write to it. Turn off public access with DisableEtcdInternet first."
+        ),
+        format!(
+            "不能关闭认证：实例 `{id}` 已开放公网访问且不要求客户端证书，关闭后任何人都能写入。请先通过 DisableEtcdInternet 关闭公网访问。"
+        ),
+    )
+}
+
+fn no_port_left(ports: usize) -> Error {
+    Error::new(
+        Code::ResourceInsufficient,
+        format!(
+            "All {ports} public ports are in use. Turn off public access for another instance, or extend the range in the server setting `internet.ports`."
+        ),
+        format!("{ports} 个公网端口均已被占用。请关闭其他实例的公网访问，或扩大服务配置 `internet.ports` 的范围。"),
+    )
+}

@@ -1,0 +1,176 @@
+//! What an operator does by hand: pausing, operations that are done once, and reading a member's log.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        CompactEtcdHistory, CompactEtcdHistoryRequest, CompactEtcdHistoryResponse, DefragmentEtcdMembers,
+        DefragmentEtcdMembersRequest, DefragmentEtcdMembersResponse, DescribeEtcdMemberLog,
+        DescribeEtcdMemberLogRequest, DescribeEtcdMemberLogResponse, MoveEtcdLeader, MoveEtcdLeaderRequest,
+        MoveEtcdLeaderResponse, PauseEtcdInstance, PauseEtcdInstanceRequest, PauseEtcdInstanceResponse,
+        RestartEtcdMembers, RestartEtcdMembersRequest, RestartEtcdMembersResponse, ResumeEtcdInstance,
+        ResumeEtcdInstanceRequest, ResumeEtcdInstanceResponse,
+    },
+};
+use cetcd_core::{
+    Instance, InstanceId,
+    member::LogRange,
+    operation::{Operation, OperationKind, Pause},
+    task::TaskKind,
+};
+use jiff::Timestamp;
+
+use crate::{Context, Handler, Service, handlers::lookup::being_deleted};
+
+/// Lines of a log where the request names no number.
+const DEFAULT_LINES: usize = 100;
+
+impl Handler<PauseEtcdInstance> for Service {
+    /// Also in the middle of a change, which continues after the pause.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: PauseEtcdInstanceRequest,
+    ) -> Result<PauseEtcdInstanceResponse, Error> {
+        let since = Timestamp::from_second(context.now.as_second()).unwrap_or(context.now);
+        self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
+            if instance.spec.deleting {
+                return Err(being_deleted(&instance.id));
+            }
+            self.require_paid(instance)?;
+            let pause = instance.spec.pause.get_or_insert(Pause { since, note: String::new() });
+            if let Some(note) = &request.note {
+                pause.note.clone_from(note);
+            }
+            Ok(())
+        })
+        .await?;
+        Ok(PauseEtcdInstanceResponse {})
+    }
+}
+
+impl Handler<ResumeEtcdInstance> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ResumeEtcdInstanceRequest,
+    ) -> Result<ResumeEtcdInstanceResponse, Error> {
+        self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
+            instance.spec.pause = None;
+            Ok(())
+        })
+        .await?;
+        Ok(ResumeEtcdInstanceResponse {})
+    }
+}
+
+impl Handler<RestartEtcdMembers> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: RestartEtcdMembersRequest,
+    ) -> Result<RestartEtcdMembersResponse, Error> {
+        self.operate(context, &request.instance_id, OperationKind::RestartMembers, request.member.as_deref()).await?;
+        Ok(RestartEtcdMembersResponse {})
+    }
+}
+
+impl Handler<MoveEtcdLeader> for Service {
+    async fn handle(&self, context: &Context, request: MoveEtcdLeaderRequest) -> Result<MoveEtcdLeaderResponse, Error> {
+        self.operate(context, &request.instance_id, OperationKind::MoveLeader, request.member.as_deref()).await?;
+        Ok(MoveEtcdLeaderResponse {})
+    }
+}
+
+impl Handler<DefragmentEtcdMembers> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DefragmentEtcdMembersRequest,
+    ) -> Result<DefragmentEtcdMembersResponse, Error> {
+        self.operate(context, &request.instance_id, OperationKind::DefragmentMembers, request.member.as_deref())
+            .await?;
+        Ok(DefragmentEtcdMembersResponse {})
+    }
+}
+
+impl Handler<CompactEtcdHistory> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: CompactEtcdHistoryRequest,
+    ) -> Result<CompactEtcdHistoryResponse, Error> {
+        self.operate(context, &request.instance_id, OperationKind::CompactHistory, None).await?;
+        Ok(CompactEtcdHistoryResponse {})
+    }
+}
+
+impl Handler<DescribeEtcdMemberLog> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdMemberLogRequest,
+    ) -> Result<DescribeEtcdMemberLogResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let ordinal = self.member(&instance.id, &request.member)?;
+        let lines = request.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(DEFAULT_LINES);
+        let page =
+            self.clusters.log(&instance, ordinal, LogRange { from: request.from, lines }).await.map_err(|reason| {
+                let member = instance.id.member_name(ordinal);
+                tracing::warn!(member, reason, "cannot read a member's log");
+                Error::new(
+                    Code::ResourceUnavailable,
+                    format!("The log of `{member}` cannot be read right now. Check the server log for the cause."),
+                    format!("当前无法读取 `{member}` 的日志，原因见服务端日志。"),
+                )
+            })?;
+        Ok(DescribeEtcdMemberLogResponse { lines: page.lines, next: page.next })
+    }
+}
+
+impl Service {
+    /// Accepts an operation, as a change with a task.
+    async fn operate(
+        &self,
+        context: &Context,
+        id: &str,
+        kind: OperationKind,
+        member: Option<&str>,
+    ) -> Result<(), Error> {
+        self.converge(context, id, TaskKind::ModifyConfiguration, |instance| {
+            let member = member.map(|member| self.member(&instance.id, member)).transpose()?;
+            if kind == OperationKind::MoveLeader && instance.spec.size == 1 {
+                return Err(Error::new(
+                    Code::OperationDenied,
+                    format!("Leadership cannot be transferred: the instance `{id}` has only one member."),
+                    format!("实例 `{id}` 只有一个成员，无法转移 Leader。"),
+                ));
+            }
+            instance.spec.operation = Some(Operation { generation: instance.generation + 1, kind, member });
+            Ok(())
+        })
+        .await
+    }
+
+    /// The ordinal of the member that has this name or number.
+    fn member(&self, id: &InstanceId, name: &str) -> Result<u32, Error> {
+        let is_member = |ordinal: &u32| self.view.status(id).is_some_and(|status| status.member(*ordinal).is_some());
+        id.member_ordinal(name).or_else(|| name.parse().ok()).filter(is_member).ok_or_else(|| {
+            Error::new(
+                Code::ResourceNotFound,
+                format!("The instance `{id}` has no member `{name}`. List its members with `cetcd members {id}`."),
+                format!("实例 `{id}` 没有成员 `{name}`，可用 `cetcd members {id}` 查看。"),
+            )
+        })
+    }
+}
+
+/// Refuses to begin a change that would only wait for the end of a pause.
+pub(crate) fn require_unpaused(instance: &Instance) -> Result<(), Error> {
+    let Some(pause) = &instance.spec.pause else { return Ok(()) };
+    let (id, since) = (&instance.id, pause.since);
+    Err(Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` has been paused since {since}. Resume it first: `cetcd resume {id}`."),
+        format!("实例 `{id}` 已于 {since} 暂停托管，请先执行 `cetcd resume {id}`。"),
+    ))
+}

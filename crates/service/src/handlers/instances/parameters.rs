@@ -1,0 +1,230 @@
+//! From the parameters of requests to the desired state of an instance: every check that needs no store.
+
+use std::{collections::BTreeSet, net::IpAddr};
+
+use cetcd_api::{
+    Code, Error,
+    structures::{EtcdAutoCompactionSettings, EtcdBackupSettings, EtcdSecuritySettings},
+    values::{AutoCompactionMode, ChargeType},
+};
+use cetcd_core::{
+    EtcdVersion,
+    instance::{AutoCompaction, BackupSettings, Charge, CompactionMode, Security},
+    network::{Networks, Vpc},
+};
+use zeroize::Zeroizing;
+
+/// The longest time that etcd can count in nanoseconds, in seconds.
+const LONGEST_RETENTION_SECONDS: u64 = i64::MAX as u64 / 1_000_000_000;
+
+fn refused(en: impl Into<String>, zh: impl Into<String>) -> Error {
+    Error::new(Code::InvalidParameterParam, en, zh)
+}
+
+/// The VPC, where it is in the region and has the subnets, each named once.
+pub(crate) fn check_subnets<'a>(
+    wanted: &str,
+    subnets: &[String],
+    region: &str,
+    networks: &'a Networks,
+) -> Result<&'a Vpc, Error> {
+    let vpc = networks.vpc(region, wanted).ok_or_else(|| {
+        let here = networks.0.iter().filter(|vpc| vpc.region.as_deref().is_none_or(|r| r == region));
+        let known = names(here.map(|vpc| vpc.id.as_str()));
+        Error::new(
+            Code::ResourceNotFound,
+            format!("The VPC `{wanted}` does not exist in the region `{region}`. Available VPCs: {known}."),
+            format!("地域 `{region}` 不存在 VPC `{wanted}`，该地域的 VPC：{known}。"),
+        )
+    })?;
+    let mut seen = BTreeSet::new();
+    for subnet in subnets {
+        check_subnet(vpc, subnet)?;
+        if !seen.insert(subnet) {
+            return Err(refused(
+                format!(
+                    "The subnet `{subnet}` appears more than once in the parameter `SubnetIds`. List each subnet once."
+                ),
+                format!("参数 `SubnetIds` 中子网 `{subnet}` 重复，每个子网只能出现一次。"),
+            ));
+        }
+    }
+    Ok(vpc)
+}
+
+/// A number of members, as the contract allows it.
+pub(crate) fn size(size: u64, parameter: &str) -> Result<u8, Error> {
+    match u8::try_from(size) {
+        Ok(size @ (1 | 3 | 5 | 7 | 9)) => Ok(size),
+        _ => Err(Error::wrong_value(size, parameter).expected_one_of(&[1, 3, 5, 7, 9])),
+    }
+}
+
+pub(crate) fn check_subnet(vpc: &Vpc, wanted: &str) -> Result<(), Error> {
+    if vpc.subnet(wanted).is_some() {
+        return Ok(());
+    }
+    let id = &vpc.id;
+    let known = names(vpc.subnets.iter().map(|subnet| subnet.id.as_str()));
+    Err(Error::new(
+        Code::ResourceNotFound,
+        format!("The subnet `{wanted}` does not exist in the VPC `{id}`. Available subnets: {known}."),
+        format!("VPC `{id}` 不存在子网 `{wanted}`，该 VPC 的子网：{known}。"),
+    ))
+}
+
+/// A list for a message: the first twenty names.
+fn names<'a>(all: impl Iterator<Item = &'a str>) -> String {
+    const SHOWN: usize = 20;
+    let mut all = all.peekable();
+    if all.peek().is_none() {
+        return "-".to_owned();
+    }
+    let first: Vec<String> = all.by_ref().take(SHOWN).map(|name| format!("`{name}`")).collect();
+    let more = if all.peek().is_some() { ", …" } else { "" };
+    format!("{}{more}", first.join(", "))
+}
+
+pub(crate) fn version(text: &str, offered: &[EtcdVersion]) -> Result<EtcdVersion, Error> {
+    text.parse().ok().filter(|version| offered.contains(version)).ok_or_else(|| {
+        let known: Vec<String> = offered.iter().map(ToString::to_string).collect();
+        let known = names(known.iter().map(String::as_str));
+        refused(
+            format!("The version `{text}` in the parameter `EtcdVersion` is not available. Available: {known}."),
+            format!("参数 `EtcdVersion` 的版本 `{text}` 不可用，可用版本：{known}。"),
+        )
+    })
+}
+
+/// Whether clients need a certificate follows whether they speak TLS, unless it is said.
+pub(crate) fn security(settings: Option<EtcdSecuritySettings>) -> Result<Security, Error> {
+    let settings = settings.unwrap_or_default();
+    let https = settings.https.unwrap_or(true);
+    let client_cert_auth = settings.client_cert_auth.unwrap_or(https);
+    if client_cert_auth && !https {
+        return Err(refused(
+            "`ClientCertAuth` cannot be true while `Https` is false, because client certificates require TLS.",
+            "`Https` 为 false 时 `ClientCertAuth` 不能为 true，因为客户端证书需要 TLS。",
+        ));
+    }
+    Ok(Security { https, client_cert_auth })
+}
+
+/// `None` where the retention is null: etcd keeps its history then.
+pub(crate) fn auto_compaction(settings: EtcdAutoCompactionSettings) -> Result<Option<AutoCompaction>, Error> {
+    let retention = settings.auto_compaction_retention;
+    if retention.is_empty() {
+        return Ok(None);
+    }
+    let mode = match settings.auto_compaction_mode {
+        AutoCompactionMode::Periodic => CompactionMode::Periodic,
+        AutoCompactionMode::Revision => CompactionMode::Revision,
+    };
+    // etcd takes a time for a number of revisions (nanoseconds!) and turns over at 292 years; neither is meant.
+    let fits = match mode {
+        CompactionMode::Revision => retention.bytes().all(|b| b.is_ascii_digit()),
+        CompactionMode::Periodic => seconds(&retention).is_some_and(|s| s <= LONGEST_RETENTION_SECONDS),
+    };
+    if !fits {
+        let mode = mode.as_str();
+        return Err(refused(
+            format!(
+                "The `AutoCompactionRetention` `{retention}` is not valid for the `AutoCompactionMode` `{mode}`. For periodic, use a duration such as 5m or 2h (at most 292 years). For revision, use a number of revisions."
+            ),
+            format!(
+                "`AutoCompactionRetention` `{retention}` 不适用于 `AutoCompactionMode` `{mode}`。periodic 应为时长，如 5m、2h（最长 292 年）；revision 应为修订版本数。"
+            ),
+        ));
+    }
+    Ok(Some(AutoCompaction { mode, retention }))
+}
+
+/// The length of `1h30m`, `90s` or `2` (hours).
+fn seconds(retention: &str) -> Option<u64> {
+    if let Ok(hours) = retention.parse::<u64>() {
+        return hours.checked_mul(3600);
+    }
+    let (mut total, mut rest) = (0u64, retention);
+    while !rest.is_empty() {
+        let (number, after) = rest.split_at(rest.find(|c: char| !c.is_ascii_digit())?);
+        let unit = match after.as_bytes().first()? {
+            b'h' => 3600,
+            b'm' => 60,
+            b's' => 1,
+            _ => return None,
+        };
+        total = total.checked_add(number.parse::<u64>().ok()?.checked_mul(unit)?)?;
+        rest = &after[1..];
+    }
+    Some(total)
+}
+
+/// Refuses a `CosBucketName` that no storage accepts. `parameter` is the path of the settings in the request.
+pub(crate) fn check_bucket(settings: Option<&EtcdBackupSettings>, parameter: &str) -> Result<(), Error> {
+    let name = settings.and_then(|settings| settings.cos_bucket_name.as_deref());
+    let Some(name) = name.filter(|name| !name.is_empty() && !cetcd_core::backup::is_bucket_name(name)) else {
+        return Ok(());
+    };
+    Err(Error::new(
+        Code::InvalidParameterValue,
+        format!(
+            "The value `{name}` of `{parameter}.CosBucketName` is not a bucket name. Use 3 to 63 lowercase letters, digits, `-`, `_` and single dots, starting with a letter or digit."
+        ),
+        format!(
+            "参数 `{parameter}.CosBucketName` 的取值 `{name}` 不是有效的存储桶名称。名称须为 3 到 63 个字符，以字母或数字开头，只能包含小写字母、数字、`-`、`_` 和不连续的 `.`。"
+        ),
+    ))
+}
+
+/// Null counts as left out, as everywhere.
+pub(crate) fn backup(settings: EtcdBackupSettings) -> (BackupSettings, Option<Zeroizing<String>>) {
+    let default = BackupSettings::default();
+    let named = |text: Option<String>| text.filter(|text| !text.is_empty());
+    let positive = |number: i64| u64::try_from(number).ok().filter(|number| *number > 0);
+    let count = positive(settings.max_backup_count).and_then(|count| u32::try_from(count).ok());
+    let kept = BackupSettings {
+        interval_seconds: positive(settings.backup_interval).unwrap_or(default.interval_seconds),
+        max_count: count.unwrap_or(default.max_count),
+        user: named(settings.user),
+        cos_bucket_name: named(settings.cos_bucket_name),
+    };
+    (kept, named(settings.password).map(Zeroizing::new))
+}
+
+/// `parameter` names where the settings of a period are expected.
+pub(crate) fn charge(
+    kind: Option<ChargeType>,
+    prepaid: Option<cetcd_api::structures::ChargePrepaidConfig>,
+    parameter: &str,
+) -> Result<Charge, Error> {
+    let kind = kind.unwrap_or_default();
+    // Settings of a period say nothing about an instance that is paid by the hour.
+    let prepaid = match kind {
+        ChargeType::PostpaidByHour => None,
+        ChargeType::Prepaid => Some(prepaid.ok_or_else(|| Error::missing_parameter(parameter))?),
+    };
+    Ok(Charge {
+        kind: kind.as_str().to_owned(),
+        period: prepaid.as_ref().map(|prepaid| prepaid.period),
+        // A lease begins with the instance.
+        paid_until: None,
+        renew_flag: prepaid.map(|prepaid| prepaid.renew_flag.as_str().to_owned()),
+    })
+}
+
+/// The entries of a comma-separated list, each once.
+fn list(text: Option<&str>) -> Vec<&str> {
+    let mut seen = BTreeSet::new();
+    text.unwrap_or_default().split(',').map(str::trim).filter(|e| !e.is_empty()).filter(|e| seen.insert(*e)).collect()
+}
+
+/// More names of a server certificate.
+pub(crate) fn domains(text: &str) -> Vec<String> {
+    list(Some(text)).into_iter().map(str::to_owned).collect()
+}
+
+/// More addresses of a server certificate.
+pub(crate) fn addresses(text: Option<&str>, parameter: &str) -> Result<Vec<IpAddr>, Error> {
+    let parse = |entry: &str| entry.parse().map_err(|_| Error::wrong_value(entry, parameter));
+    list(text).into_iter().map(parse).collect()
+}

@@ -1,0 +1,189 @@
+//! ModifyEtcdSettings and DescribeEtcdConfiguration: storage, names of the server certificate, etcd's limits and times.
+
+use std::net::IpAddr;
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DescribeEtcdConfiguration, DescribeEtcdConfigurationRequest, DescribeEtcdConfigurationResponse,
+        ModifyEtcdSettings, ModifyEtcdSettingsRequest, ModifyEtcdSettingsResponse,
+    },
+    structures::{EtcdAutoCompactionSettings, EtcdRestoreTarget, EtcdSecuritySettings},
+    values::{AutoCompactionMode, AutoUpgrade},
+};
+use cetcd_core::{
+    Instance,
+    instance::{CompactionMode, Spec},
+    task::TaskKind,
+    tuning::Tuning,
+    window::OwnWindow,
+};
+
+use super::parameters;
+use crate::{Context, Handler, Service, handlers::lookup::being_deleted};
+
+impl Handler<ModifyEtcdSettings> for Service {
+    /// What is left out stays as it is. A request takes effect whole or changes nothing.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ModifyEtcdSettingsRequest,
+    ) -> Result<ModifyEtcdSettingsResponse, Error> {
+        let settings = Settings::try_from(&request)?;
+        let window = request.maintenance_window.as_deref().map(window).transpose()?;
+        let change = |instance: &mut Instance| {
+            let before = instance.spec.clone();
+            settings.apply(&mut instance.spec)?;
+            if let Some(window) = &window {
+                instance.spec.window.clone_from(window);
+            }
+            instance.spec.auto_patch =
+                request.auto_upgrade.map_or(before.auto_patch, |auto| auto == AutoUpgrade::Patch);
+            if instance.spec.disk_size_gb < before.disk_size_gb {
+                return Err(shrinks(before.disk_size_gb));
+            }
+            if instance.spec.deleting && instance.spec != before { Err(being_deleted(&instance.id)) } else { Ok(()) }
+        };
+        self.converge(context, &request.instance_id, TaskKind::ModifyConfiguration, change).await?;
+        Ok(ModifyEtcdSettingsResponse {})
+    }
+}
+
+impl Handler<DescribeEtcdConfiguration> for Service {
+    /// What members run with: while a change goes on, what those run with that it has not come to yet.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdConfigurationRequest,
+    ) -> Result<DescribeEtcdConfigurationResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let (spec, status) = (&instance.spec, self.view.status(&instance.id));
+        let wanted = status.as_ref().map_or_else(|| spec.run_config(0), |status| status.run_config(spec));
+        let members = status.iter().flat_map(|status| &status.members);
+        let former = members.map(|member| &member.run).find(|run| **run != wanted);
+        let run = former.unwrap_or(&wanted);
+        let tuning = run.tuning.in_full();
+        let compaction = run.auto_compaction.as_ref().map(|compaction| EtcdAutoCompactionSettings {
+            auto_compaction_mode: match compaction.mode {
+                CompactionMode::Periodic => AutoCompactionMode::Periodic,
+                CompactionMode::Revision => AutoCompactionMode::Revision,
+            },
+            auto_compaction_retention: compaction.retention.clone(),
+        });
+        Ok(DescribeEtcdConfigurationResponse {
+            applied: status.as_ref().is_some_and(|status| status.observed_generation >= instance.generation),
+            disk_size: spec.disk_size_gb.into(),
+            quota_bytes: run.quota_bytes,
+            custom_domains: spec.custom_domains.join(","),
+            custom_ips: spec.custom_ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+            max_request_bytes: tuning.max_request_bytes.unwrap_or_default(),
+            max_txn_ops: tuning.max_txn_ops.unwrap_or_default(),
+            snapshot_count: tuning.snapshot_count.unwrap_or_default(),
+            heartbeat_interval: tuning.heartbeat_interval.unwrap_or_default(),
+            election_timeout: tuning.election_timeout.unwrap_or_default(),
+            size: spec.size.into(),
+            subnet_ids: spec.subnet_ids.clone(),
+            service_subnet_id: spec.service_subnet_id.clone(),
+            maintenance_window: spec.window.as_ref().map_or("", OwnWindow::as_str).to_owned(),
+            auto_upgrade: if spec.auto_patch { AutoUpgrade::Patch } else { AutoUpgrade::Off },
+            auto_compaction_settings: compaction,
+            security_settings: Some(EtcdSecuritySettings {
+                https: Some(run.security.https),
+                client_cert_auth: Some(run.security.client_cert_auth),
+            }),
+        })
+    }
+}
+
+/// Settings that a request names, checked; `None` where one is left out.
+pub(crate) struct Settings {
+    disk_size_gb: Option<u32>,
+    custom_domains: Option<Vec<String>>,
+    custom_ips: Option<Vec<IpAddr>>,
+    tuning: Tuning,
+}
+
+/// Reads them from any structure that has them.
+macro_rules! read {
+    ($from:ident, $at:literal) => {{
+        let disk_size = |size: u64| u32::try_from(size).map_err(|_| Error::wrong_value(size, concat!($at, "DiskSize")));
+        let addresses = |text: &str| parameters::addresses(Some(text), concat!($at, "CustomIPs"));
+        Ok(Settings {
+            disk_size_gb: $from.disk_size.map(disk_size).transpose()?,
+            custom_domains: $from.custom_domains.as_deref().map(parameters::domains),
+            custom_ips: $from.custom_ips.as_deref().map(addresses).transpose()?,
+            tuning: Tuning {
+                max_request_bytes: $from.max_request_bytes,
+                max_txn_ops: $from.max_txn_ops,
+                snapshot_count: $from.snapshot_count,
+                heartbeat_interval: $from.heartbeat_interval,
+                election_timeout: $from.election_timeout,
+            },
+        })
+    }};
+}
+
+impl TryFrom<&ModifyEtcdSettingsRequest> for Settings {
+    type Error = Error;
+    fn try_from(request: &ModifyEtcdSettingsRequest) -> Result<Self, Error> {
+        read!(request, "")
+    }
+}
+
+impl TryFrom<&EtcdRestoreTarget> for Settings {
+    type Error = Error;
+    fn try_from(target: &EtcdRestoreTarget) -> Result<Self, Error> {
+        read!(target, "NewInstance.")
+    }
+}
+
+impl Settings {
+    /// Writes what is named into `spec`.
+    pub fn apply(&self, spec: &mut Spec) -> Result<(), Error> {
+        spec.disk_size_gb = self.disk_size_gb.unwrap_or(spec.disk_size_gb);
+        if let Some(domains) = &self.custom_domains {
+            spec.custom_domains.clone_from(domains);
+        }
+        if let Some(addresses) = &self.custom_ips {
+            spec.custom_ips.clone_from(addresses);
+        }
+        spec.tuning = self.tuning.or(spec.tuning);
+        match spec.tuning.too_short_election() {
+            Some(least) => Err(too_short(least)),
+            None => Ok(()),
+        }
+    }
+}
+
+/// An instance's own window; none where the text is empty.
+fn window(text: &str) -> Result<Option<OwnWindow>, Error> {
+    (!text.is_empty()).then(|| OwnWindow::parse(text)).transpose().map_err(|_| {
+        Error::new(
+            Code::InvalidParameterParam,
+            format!(
+                "`{text}` is not a valid `MaintenanceWindow`. Expected a time range with an optional time zone, such as `02:00-05:00` or `02:00-05:00 Asia/Shanghai`."
+            ),
+            format!("`MaintenanceWindow` 的值 `{text}` 无效，格式应为 `02:00-05:00` 或 `02:00-05:00 Asia/Shanghai`。"),
+        )
+    })
+}
+
+fn too_short(least: u64) -> Error {
+    Error::new(
+        Code::InvalidParameterParam,
+        format!(
+            "`ElectionTimeout` must be at least {least} ms, which is five times `HeartbeatInterval`. Raise the timeout in the same request, or use a shorter interval."
+        ),
+        format!(
+            "`ElectionTimeout` 至少应为 {least} 毫秒，即 `HeartbeatInterval` 的 5 倍。请在同一请求中调大选举超时，或缩短心跳间隔。"
+        ),
+    )
+}
+
+fn shrinks(present: u32) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The disk of an instance cannot shrink. `DiskSize` must be at least the current {present} GB."),
+        format!("实例的磁盘不能缩容，`DiskSize` 不得小于当前的 {present} GB。"),
+    )
+}

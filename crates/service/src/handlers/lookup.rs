@@ -1,0 +1,123 @@
+//! Finding what a request names, as far as its caller may see it, and what is shown of it.
+
+use std::sync::Arc;
+
+use cetcd_api::{Code, Error};
+use cetcd_core::{Instance, InstanceId, Status, Task, condition::ConditionKind};
+use cetcd_store::records::{self, Record};
+use jiff::Timestamp;
+
+use crate::{Context, Service, changes::commit::store_error};
+
+impl Service {
+    /// The instance `id` from the view, where the caller may do with it what it asks for.
+    pub(crate) fn find(&self, context: &Context, id: &str) -> Option<Arc<Instance>> {
+        let instance = self.view.instance(&InstanceId::parse(id)?)?.value;
+        (is_callers(context, &instance) && context.may(&context.instance(id))).then_some(instance)
+    }
+
+    /// All such instances, the oldest first.
+    pub(crate) fn all(&self, context: &Context) -> Vec<Arc<Instance>> {
+        let mut found = self.view.instances_of(&context.account, &context.region);
+        if !context.access.is_root() {
+            found.retain(|instance| context.may(&context.instance(instance.id.as_str())));
+        }
+        found
+    }
+
+    /// The same, for actions that need it.
+    pub(crate) fn visible(&self, context: &Context, id: &str) -> Result<Arc<Instance>, Error> {
+        self.find(context, id).ok_or_else(|| Error::instance_not_found(id))
+    }
+
+    /// The instance `id` as it is in the store at this moment, where it is the caller's: what a change starts from.
+    pub(crate) async fn stored(&self, context: &Context, id: &str) -> Result<Record<Instance>, Error> {
+        let not_found = || Error::instance_not_found(id);
+        let parsed = InstanceId::parse(id).ok_or_else(not_found)?;
+        records::get::<Instance>(self.store.as_ref(), &records::instance_key(&parsed))
+            .await
+            .map_err(|error| store_error("read an instance", &error))?
+            .filter(|record| is_callers(context, &record.value))
+            .ok_or_else(not_found)
+    }
+
+    /// The task that is changing instance `id`, where there is one. Exact for an instance record of the view's
+    /// revision or earlier, since a task is accepted in the transaction that changes its instance.
+    pub fn changing_task(&self, id: &InstanceId) -> Option<Arc<Task>> {
+        self.view.tasks_about(id).into_iter().find(|task| task.is_open() && task.kind.changes_instance())
+    }
+
+    /// Refuses a change of `instance` while another one is under way, naming its task, or while the instance is
+    /// being deleted. For every action that makes a task; its transaction must name the instance's revision, and
+    /// the view must have reached that.
+    pub fn require_unchanging(&self, instance: &Instance) -> Result<(), Error> {
+        let (id, task) = (&instance.id, self.changing_task(&instance.id));
+        let Some(task) = task else {
+            return if instance.spec.deleting { Err(being_deleted(id)) } else { Ok(()) };
+        };
+        let (kind, task) = (task.type_name(), &task.id);
+        Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
+            ),
+            format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
+        ))
+    }
+}
+
+/// The ID that a request names. For actions of which the document says what they answer where it cannot be one; elsewhere it
+/// is an instance that does not exist.
+pub(crate) fn well_formed(id: &str) -> Result<InstanceId, Error> {
+    let shown: String = id.chars().take(64).collect();
+    InstanceId::parse(id).ok_or_else(|| {
+        Error::new(
+            Code::InvalidParameterParam,
+            format!("`{shown}` is not a valid instance ID. Expected an ID such as `etcd-abcd1234`."),
+            format!("`{shown}` 不是实例 ID，实例 ID 形如 `etcd-abcd1234`。"),
+        )
+    })
+}
+
+/// Whether an instance belongs to the caller's account and is in the request's region.
+fn is_callers(context: &Context, instance: &Instance) -> bool {
+    instance.account == *context.account && instance.region == *context.region
+}
+
+/// The refusal to change what is going away.
+pub(crate) fn being_deleted(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` is being deleted."),
+        format!("实例 `{id}` 正在删除。"),
+    )
+}
+
+/// The address that clients use, from when it first served: before, connecting to it could only fail.
+pub(crate) fn endpoint(instance: &Instance, status: &Status) -> Option<String> {
+    let serving = || status.conditions.iter().any(|c| c.kind == ConditionKind::EndpointServing && c.holds);
+    let address = status.endpoint.filter(|_| status.observed_generation > 0 || serving())?;
+    let scheme = if instance.spec.security.https { "https" } else { "http" };
+    Some(format!("{scheme}://{address}"))
+}
+
+/// A time as the API writes it: RFC 3339, UTC, whole seconds.
+pub(crate) fn time(at: Timestamp) -> String {
+    at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()
+}
+
+/// The part of a list that a page shows. A limit of 0, or none, is `default`.
+pub(crate) fn page<T>(
+    all: impl IntoIterator<Item = T>,
+    offset: Option<u64>,
+    limit: Option<u64>,
+    default: usize,
+    most: usize,
+) -> impl Iterator<Item = T> {
+    let number = |n: Option<u64>| usize::try_from(n.unwrap_or(0)).unwrap_or(usize::MAX);
+    let limit = match number(limit) {
+        0 => default,
+        limit => limit.min(most),
+    };
+    all.into_iter().skip(number(offset)).take(limit)
+}

@@ -1,0 +1,9 @@
+//! Health, events, metrics, Prometheus instances and silences.
+
+pub(crate) mod discovery;
+pub(crate) mod events;
+pub(crate) mod health;
+pub(crate) mod metrics;
+pub(crate) mod prometheus;
+pub(crate) mod selection;
+pub(crate) mod silences;

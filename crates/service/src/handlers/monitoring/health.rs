@@ -1,0 +1,134 @@
+//! How instances are: what the controller recorded, with what to do about it.
+
+use std::sync::Arc;
+
+use cetcd_api::{
+    Error,
+    actions::{
+        DescribeEtcdHealth, DescribeEtcdHealthRequest, DescribeEtcdHealthResponse, DescribeEtcdHealthSummary,
+        DescribeEtcdHealthSummaryRequest, DescribeEtcdHealthSummaryResponse,
+    },
+    structures::{EtcdActivity, EtcdCondition, EtcdHealthSummary},
+};
+use cetcd_core::{
+    Instance,
+    activity::Activity,
+    condition::{self, Condition, ConditionKind, Severity},
+    plan::Rule,
+    recovery::QuorumLoss,
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{Context, Handler, Service, handlers::lookup::time};
+
+impl Handler<DescribeEtcdHealth> for Service {
+    /// Before the controller's first observation nothing is known, and nothing is healthy.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdHealthRequest,
+    ) -> Result<DescribeEtcdHealthResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let conditions = self.monitor.all_conditions(&instance, context.now);
+        Ok(DescribeEtcdHealthResponse {
+            healthy: is_healthy(&conditions),
+            conditions: Some(conditions.iter().map(|condition| shown(context, &instance, condition)).collect()),
+            activity: self.view.status(&instance.id).and_then(|status| Some(doing(context, status.activity.as_ref()?))),
+            stale_since: self.stale_since(&instance).map(time),
+            data_lost: self.has_lost_its_data(&instance),
+        })
+    }
+}
+
+impl Handler<DescribeEtcdHealthSummary> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdHealthSummaryRequest,
+    ) -> Result<DescribeEtcdHealthSummaryResponse, Error> {
+        let ids = request.instance_ids.unwrap_or_default();
+        let found = if ids.is_empty() { self.all(context) } else { self.by_ids(context, &ids) };
+        let summary = |instance: &Arc<Instance>| {
+            let conditions = self.monitor.all_conditions(instance, context.now);
+            let worst = condition::worst(&conditions);
+            let (title, cause) = worst.map(Condition::title_and_cause).unwrap_or_default();
+            let backups = self.view.snapshots_of(&instance.id);
+            EtcdHealthSummary {
+                instance_id: instance.id.to_string(),
+                healthy: is_healthy(&conditions),
+                severity: worst.map_or("", |worst| worst.severity().as_str()).to_owned(),
+                trouble: context.language.of(title),
+                reason: context.text(&cause),
+                next_command: worst.map(|worst| self.next_command(instance, worst.kind)).unwrap_or_default(),
+                last_backup_at: backups.iter().filter(|one| one.is_good()).map(|one| one.taken_at()).max().map(time),
+                database_size: self.monitor.database_bytes(&instance.id),
+                stale_since: self.stale_since(instance).map(time),
+            }
+        };
+        Ok(DescribeEtcdHealthSummaryResponse { instances: Some(found.iter().map(summary).collect()) })
+    }
+}
+
+/// How long status words stay as recorded without a controller. A restart or a change of leader takes less, and programs
+/// treat `abnormal` as an outage.
+const HANDOVER: SignedDuration = SignedDuration::from_secs(3);
+
+/// The status word of a member that was running when it was last observed, too long ago.
+pub(crate) const UNKNOWN_MEMBER: &str = "Unknown";
+
+impl Service {
+    fn stale_since(&self, instance: &Instance) -> Option<Timestamp> {
+        self.monitor.staleness(&instance.id).map(|(since, _)| since)
+    }
+
+    /// Whether the status is too old for the instance and its members to be shown as running.
+    pub(crate) fn is_out_of_date(&self, instance: &Instance, now: Timestamp) -> bool {
+        self.stale_since(instance).is_some_and(|since| now.duration_since(since).abs() >= HANDOVER)
+    }
+
+    fn has_lost_its_data(&self, instance: &Instance) -> bool {
+        self.stale_since(instance).is_none()
+            && self
+                .view
+                .status(&instance.id)
+                .is_some_and(|status| status.quorum.loss().is_some_and(QuorumLoss::is_total))
+    }
+
+    /// `cetcd recover` needs a survivor, so it is not suggested if there is none.
+    fn next_command(&self, instance: &Instance, kind: ConditionKind) -> String {
+        if kind == ConditionKind::Quorum && self.has_lost_its_data(instance) {
+            return format!("cetcd snapshot restore {} --latest --replace", instance.id);
+        }
+        kind.next_command(&instance.id)
+    }
+}
+
+/// Whether nothing is wrong that is more than to be known. Before the first observation nothing is known, and nothing
+/// healthy.
+fn is_healthy(conditions: &[Condition]) -> bool {
+    !conditions.is_empty()
+        && conditions.iter().all(|condition| condition.holds || condition.severity() == Severity::Info)
+}
+
+/// What is being done. A rule that only another release has is shown by its name.
+fn doing(context: &Context, activity: &Activity) -> EtcdActivity {
+    let purpose = Rule::named(&activity.rule).map(|rule| context.language.of(rule.purpose));
+    EtcdActivity {
+        rule: activity.rule.clone(),
+        purpose: purpose.unwrap_or(&activity.rule).to_owned(),
+        waiting: activity.waits,
+        reason: context.text(&activity.reason),
+        since: time(activity.since),
+    }
+}
+
+fn shown(context: &Context, instance: &Instance, condition: &Condition) -> EtcdCondition {
+    let advice = context.language.of(condition.kind.advice());
+    EtcdCondition {
+        kind: condition.kind.as_str().to_owned(),
+        holds: condition.holds,
+        reason: context.text(&condition.reason),
+        since: time(condition.since),
+        advice: if condition.holds { String::new() } else { condition::for_instance(advice, &instance.id) },
+    }
+}

@@ -1,0 +1,135 @@
+//! Silences of an instance's alerts. The Alertmanager keeps them; these handlers let each user at those of their own instances.
+
+use cetcd_alert::{Alertmanager, PostError, Silence};
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        CreateEtcdSilence, CreateEtcdSilenceRequest, CreateEtcdSilenceResponse, DeleteEtcdSilence,
+        DeleteEtcdSilenceRequest, DeleteEtcdSilenceResponse, DescribeEtcdSilences, DescribeEtcdSilencesRequest,
+        DescribeEtcdSilencesResponse,
+    },
+    structures::EtcdSilence,
+};
+use cetcd_core::condition::ConditionKind;
+use jiff::SignedDuration;
+
+use crate::{
+    Context, Handler, Service, dry_run,
+    handlers::{data::etcd_users::invalid, lookup::time},
+};
+
+/// Of one instance at a time.
+const MOST_SILENCES: usize = 20;
+
+impl Handler<DescribeEtcdSilences> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdSilencesRequest,
+    ) -> Result<DescribeEtcdSilencesResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let mut found = match &self.alertmanager {
+            Some(alertmanager) => alertmanager.silences(&instance.id).await.map_err(unavailable)?,
+            None => Vec::new(),
+        };
+        found.sort_by_key(|(_, silence)| silence.until);
+        let shown = |(silence_id, silence): (String, Silence)| EtcdSilence {
+            silence_id,
+            condition: silence.condition.map(|kind| kind.as_str().to_owned()),
+            starts_at: time(silence.from),
+            ends_at: time(silence.until),
+            created_by: silence.by,
+            note: silence.note,
+        };
+        let silences = Some(found.into_iter().map(shown).collect());
+        Ok(DescribeEtcdSilencesResponse { enabled: self.alertmanager.is_some(), silences })
+    }
+}
+
+impl Handler<CreateEtcdSilence> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: CreateEtcdSilenceRequest,
+    ) -> Result<CreateEtcdSilenceResponse, Error> {
+        let id = &self.visible(context, &request.instance_id)?.id;
+        let condition = request.condition.as_deref().map(condition).transpose()?;
+        let alertmanager = self.alertmanager()?;
+        if alertmanager.silences(id).await.map_err(unavailable)?.len() >= MOST_SILENCES {
+            return Err(Error::new(
+                Code::LimitExceeded,
+                format!(
+                    "The instance `{id}` has reached the limit of {MOST_SILENCES} silences. Remove one first. List them with `cetcd silence list {id}`."
+                ),
+                format!(
+                    "实例 `{id}` 的静默已达 {MOST_SILENCES} 个的上限，请先移除一个。可用 `cetcd silence list {id}` 查看。"
+                ),
+            ));
+        }
+        if dry_run::is_under_way() {
+            return Ok(CreateEtcdSilenceResponse { silence_id: String::new() });
+        }
+        let (from, by) = (context.now, context.user.to_string());
+        let until = from + SignedDuration::from_secs(request.seconds.cast_signed());
+        let silence = Silence { condition, from, until, by, note: request.note };
+        Ok(CreateEtcdSilenceResponse { silence_id: alertmanager.silence(id, &silence).await.map_err(unavailable)? })
+    }
+}
+
+impl Handler<DeleteEtcdSilence> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DeleteEtcdSilenceRequest,
+    ) -> Result<DeleteEtcdSilenceResponse, Error> {
+        let (id, silence) = (&self.visible(context, &request.instance_id)?.id, &request.silence_id);
+        let alertmanager = self.alertmanager()?;
+        // The caller may change this instance, and the ID may be that of any silence.
+        if !alertmanager.silences(id).await.map_err(unavailable)?.iter().any(|(own, _)| own == silence) {
+            return Err(Error::new(
+                Code::ResourceNotFound,
+                format!(
+                    "The instance `{id}` has no silence `{silence}`. List its silences with `cetcd silence list {id}`."
+                ),
+                format!("实例 `{id}` 没有静默 `{silence}`，可用 `cetcd silence list {id}` 查看。"),
+            ));
+        }
+        if !dry_run::is_under_way() {
+            alertmanager.expire(silence).await.map_err(unavailable)?;
+        }
+        Ok(DeleteEtcdSilenceResponse {})
+    }
+}
+
+impl Service {
+    fn alertmanager(&self) -> Result<&Alertmanager, Error> {
+        self.alertmanager.as_ref().ok_or_else(|| {
+            Error::new(
+                Code::UnsupportedOperation,
+                "Silences require an Alertmanager, and none is configured. Set `alerts.alertmanager` in the server settings.",
+                "静默需要 Alertmanager，但本服务尚未配置。请在设置 `alerts.alertmanager` 中指定。",
+            )
+        })
+    }
+}
+
+fn condition(name: &str) -> Result<ConditionKind, Error> {
+    let known = ConditionKind::ALL.into_iter().find(|kind| kind.as_str() == name);
+    known.ok_or_else(|| {
+        invalid(
+            "Condition",
+            "must be the name of a condition, such as MembersHealthy",
+            "应为状况的名称，如 MembersHealthy",
+        )
+    })
+}
+
+/// The cause names hosts of the operator, so only the log has it.
+fn unavailable(error: PostError) -> Error {
+    tracing::warn!(%error, "a request to Alertmanager failed");
+    Error::new(
+        Code::ResourceUnavailable,
+        "The request to Alertmanager failed. Check the server log for the cause.",
+        "请求 Alertmanager 失败，原因见服务端日志。",
+    )
+}

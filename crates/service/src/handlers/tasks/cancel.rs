@@ -1,0 +1,145 @@
+//! CancelEtcdTask: takes back a change that does not come to its end.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{CancelEtcdTask, CancelEtcdTaskRequest, CancelEtcdTaskResponse},
+};
+use cetcd_core::{
+    Instance, Status, Task,
+    cancel::{Refused, spec_without},
+    reason::Fact,
+    task::TaskKind,
+};
+use cetcd_store::{
+    Compare, Txn,
+    records::{self, Record},
+};
+
+use super::describe::no_task;
+use crate::{
+    Context, Handler, Service,
+    changes::commit::store_error,
+    handlers::{lookup::being_deleted, monitoring::selection::ExtraWrites},
+};
+
+impl Handler<CancelEtcdTask> for Service {
+    /// The way back is a task like any other, whose ID is the answer.
+    async fn handle(&self, context: &Context, request: CancelEtcdTaskRequest) -> Result<CancelEtcdTaskResponse, Error> {
+        let task = self.callers_task(context, &request.task_id)?;
+        self.retry(task.instance.as_str(), || async {
+            let back = self.try_cancel(context, &task).await?;
+            Ok(back.map(|back| CancelEtcdTaskResponse { task_id: back }))
+        })
+        .await
+    }
+}
+
+impl Service {
+    /// `None` where another change was quicker.
+    async fn try_cancel(&self, context: &Context, known: &Task) -> Result<Option<String>, Error> {
+        let _alone = self.queues.enter(known.instance.as_str()).await;
+        let key = records::task_key(known);
+        let failed = |error| store_error("read a task", &error);
+        let found: Option<Record<Task>> = records::get(self.store.as_ref(), &key).await.map_err(failed)?;
+        let Some(Record { value: mut task, revision }) = found else { return Err(no_task(&known.id)) };
+        if !task.is_open() {
+            return Err(has_ended(&task));
+        }
+        let current = self.stored(context, task.instance.as_str()).await?;
+        if current.value.spec.deleting {
+            return Err(being_deleted(&task.instance));
+        }
+        let status_key = records::status_key(&task.instance);
+        let status: Option<Record<Status>> = records::get(self.store.as_ref(), &status_key).await.map_err(failed)?;
+        let known_status = status.as_ref().map(|status| &status.value);
+        let mut wanted = current.value.clone();
+        wanted.spec = spec_without(&task, &current.value, known_status).map_err(|refused| match refused {
+            Refused::NoWayBack => cannot(&task),
+            Refused::UpgradeHasBegun => has_begun(&task),
+            Refused::AuthIsInForce => is_in_force(&task),
+        })?;
+        let extra = self.watched_again(context, &current.value, &mut wanted).await;
+        wanted.generation += 1;
+        task.fail(Fact::Cancelled, context.now);
+        let kind = task.kind.way_back(wanted.spec.internet.is_some());
+        let back = Task::accepted(self.entropy.uuid(), kind, &wanted, context.now);
+        let txn = Txn::new()
+            .when(Compare::mod_revision(key, revision))
+            .when(Compare::mod_revision(records::instance_key(&wanted.id), current.revision))
+            .when(Compare::mod_revision(status_key, status.map_or(0, |status| status.revision)))
+            .when(Compare::absent(records::task_key(&back)))
+            .then(records::put_task(&task))
+            .then(records::put_task(&back))
+            .then(records::put_instance(&wanted));
+        Ok(self.commit(extra.join(txn)).await?.then_some(back.id))
+    }
+
+    /// Sees that the Prometheus that is to watch the instance again goes on being there. Where it is gone, none does.
+    async fn watched_again(&self, context: &Context, current: &Instance, wanted: &mut Instance) -> ExtraWrites {
+        let former = wanted.spec.monitor.as_ref().and_then(|monitor| monitor.prometheus.as_deref());
+        let Some(id) = former.filter(|_| wanted.spec.monitor != current.spec.monitor) else {
+            return ExtraWrites::default();
+        };
+        if let Ok((_, extra)) = self.kept(context, id).await {
+            return extra;
+        }
+        wanted.spec.monitor = None;
+        ExtraWrites::default()
+    }
+}
+
+fn has_ended(task: &Task) -> Error {
+    let (id, state) = (&task.id, task.state.as_str());
+    Error::new(
+        Code::OperationDenied,
+        format!("The task `{id}` has already finished (state: {state}) and cannot be cancelled."),
+        format!("任务 `{id}` 已结束（状态：{state}），无法取消。"),
+    )
+}
+
+fn has_begun(task: &Task) -> Error {
+    let id = &task.id;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The upgrade `{id}` cannot be cancelled: a member has already restarted with the new version, and etcd data cannot be downgraded. Wait for the upgrade to finish. If the new version fails to serve requests, it is rolled back automatically."
+        ),
+        format!(
+            "升级任务 `{id}` 无法取消：已有成员以新版本重启，而 etcd 数据不可降级。请等待升级完成。若新版本无法提供服务，将自动回滚。"
+        ),
+    )
+}
+
+fn is_in_force(task: &Task) -> Error {
+    let id = &task.id;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The task `{id}` cannot be cancelled: it has already changed etcd authentication, and the previous setting is unknown. Wait for the task to finish, then call ModifyEtcdAttribute or DisableEtcdAuth."
+        ),
+        format!(
+            "任务 `{id}` 无法取消：它已变更 etcd 认证，且变更前的设置未知。请等待任务完成，再调用 ModifyEtcdAttribute 或 DisableEtcdAuth。"
+        ),
+    )
+}
+
+/// With the way out, where there is one.
+fn cannot(task: &Task) -> Error {
+    let (id, kind) = (&task.id, task.type_name());
+    let (en, zh) = match task.kind {
+        TaskKind::CreateInstance | TaskKind::RestoreRemoteSnapshot => (
+            "If the task is creating a new instance, stop it by deleting the instance with DeleteEtcdInstance.",
+            "如果该任务正在新建实例，可通过 DeleteEtcdInstance 删除实例来终止。",
+        ),
+        TaskKind::CreateSnapshot => (
+            "To stop it, delete the snapshot with DeleteEtcdSnapshot.",
+            "如需终止，请通过 DeleteEtcdSnapshot 删除该快照。",
+        ),
+        _ => ("Wait for it to finish.", "请等待其结束。"),
+    };
+    Error::new(
+        Code::OperationDenied,
+        format!("The task `{id}` ({kind}) cannot be cancelled. {en}"),
+        format!("任务 `{id}`（{kind}）无法取消。{zh}"),
+    )
+}

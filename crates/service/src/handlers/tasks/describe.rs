@@ -1,0 +1,108 @@
+//! DescribeEtcdTasks and DescribeEtcdTaskSteps: what was asked for, and how far it is. Tasks outlive their instances.
+
+use std::sync::Arc;
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DescribeEtcdTaskSteps, DescribeEtcdTaskStepsRequest, DescribeEtcdTaskStepsResponse, DescribeEtcdTasks,
+        DescribeEtcdTasksRequest, DescribeEtcdTasksResponse,
+    },
+    structures::{EtcdTaskInfo, EtcdTaskStep, Filter},
+};
+use cetcd_core::Task;
+
+use super::progress;
+use crate::{Context, Handler, Service, handlers::lookup::time};
+
+/// The most tasks in an answer: the action has no pages. A filter reaches the older ones.
+const MOST_TASKS: usize = 1000;
+
+impl Handler<DescribeEtcdTasks> for Service {
+    /// Newest first. TaskID and filters may come together: all must hold.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdTasksRequest,
+    ) -> Result<DescribeEtcdTasksResponse, Error> {
+        let filters = request.filters.unwrap_or_default();
+        let mut conditions = Vec::with_capacity(filters.len());
+        for (index, filter) in filters.iter().enumerate() {
+            conditions.push((attribute(filter, index)?, filter.values.as_slice()));
+        }
+        let wanted = |task: &Task| {
+            context.may(&context.instance(task.instance.as_str()))
+                && conditions.iter().all(|(attribute, values)| values.iter().any(|value| value == attribute(task)))
+        };
+        let found: Vec<Arc<Task>> = match request.task_id.as_deref().filter(|id| !id.is_empty()) {
+            Some(id) => {
+                self.view.task(id).filter(|task| is_callers(context, task) && wanted(task)).into_iter().collect()
+            }
+            None => self.view.tasks_of(&context.account, &context.region, MOST_TASKS, wanted),
+        };
+        let tasks = found.iter().map(|task| shown(task)).collect();
+        Ok(DescribeEtcdTasksResponse { tasks: Some(tasks) })
+    }
+}
+
+impl Handler<DescribeEtcdTaskSteps> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdTaskStepsRequest,
+    ) -> Result<DescribeEtcdTaskStepsResponse, Error> {
+        let id = &request.task_id;
+        let task = self.callers_task(context, id)?;
+        let steps = task.steps.iter().map(|step| progress::shown(context, step)).map(|step| EtcdTaskStep {
+            step: step.step,
+            life_state: step.life_state,
+            start_at: step.start_at,
+            end_at: step.end_at,
+            failed_msg: step.failed_msg,
+        });
+        Ok(DescribeEtcdTaskStepsResponse { steps: Some(steps.collect()) })
+    }
+}
+
+impl Service {
+    /// The task `id`, where it is of the caller's account and region, and about an instance with which it may do what it
+    /// asks for.
+    pub(crate) fn callers_task(&self, context: &Context, id: &str) -> Result<Arc<Task>, Error> {
+        let task = self.view.task(id).filter(|task| is_callers(context, task)).ok_or_else(|| no_task(id))?;
+        context.require(&context.instance(task.instance.as_str()))?;
+        Ok(task)
+    }
+}
+
+pub(crate) fn no_task(id: &str) -> Error {
+    Error::new(
+        Code::ResourceNotFound,
+        format!("The task `{id}` does not exist in this region."),
+        format!("此地域没有任务 `{id}`。"),
+    )
+}
+
+fn is_callers(context: &Context, task: &Task) -> bool {
+    task.account == *context.account && task.region == *context.region
+}
+
+/// What a filter compares.
+fn attribute(filter: &Filter, index: usize) -> Result<fn(&Task) -> &str, Error> {
+    match filter.name.as_str() {
+        "taskType" => Ok(|task| task.type_name()),
+        "resourceId" => Ok(|task| task.instance.as_str()),
+        "lifeState" => Ok(|task| task.state.as_str()),
+        other => Err(Error::wrong_value(other, format_args!("Filters.{index}.Name"))),
+    }
+}
+
+fn shown(task: &Task) -> EtcdTaskInfo {
+    EtcdTaskInfo {
+        task_id: task.id.clone(),
+        task_type: task.type_name().to_owned(),
+        resource_id: task.instance.as_str().to_owned(),
+        life_state: task.state.as_str().to_owned(),
+        created_at: time(task.created_at),
+        updated_at: time(task.updated_at),
+    }
+}

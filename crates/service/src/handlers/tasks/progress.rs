@@ -1,0 +1,62 @@
+//! DescribeEtcdCreatingProgress: the steps of the task that makes, or made, an instance.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        DescribeEtcdCreatingProgress, DescribeEtcdCreatingProgressRequest, DescribeEtcdCreatingProgressResponse,
+    },
+    structures::TaskStepInfo,
+    values,
+};
+use cetcd_core::{
+    Task,
+    task::{Step, StepState, TaskKind},
+};
+
+use crate::{Context, Handler, Service, handlers::lookup::time};
+
+impl Handler<DescribeEtcdCreatingProgress> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdCreatingProgressRequest,
+    ) -> Result<DescribeEtcdCreatingProgressResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let tasks = self.view.tasks_about(&instance.id);
+        let creation = tasks.iter().find(|task| is_creation(task)).ok_or_else(|| {
+            let id = &instance.id;
+            Error::new(
+                Code::ResourceNotFound,
+                format!("The creation task of the instance `{id}` is no longer stored. Call DescribeEtcdInstances for the instance's current state."),
+                format!("实例 `{id}` 的创建任务记录已不存在。可通过 DescribeEtcdInstances 查看实例的当前状态。"),
+            )
+        })?;
+        Ok(DescribeEtcdCreatingProgressResponse {
+            steps: Some(creation.steps.iter().map(|step| shown(context, step)).collect()),
+        })
+    }
+}
+
+/// Whether the task made its instance: from nothing, or from a snapshot.
+fn is_creation(task: &Task) -> bool {
+    match task.kind {
+        TaskKind::CreateInstance => true,
+        TaskKind::RestoreRemoteSnapshot => task.generation == 1,
+        _ => false,
+    }
+}
+
+pub(crate) fn shown(context: &Context, step: &Step) -> TaskStepInfo {
+    TaskStepInfo {
+        step: step.name.as_str().to_owned(),
+        life_state: match step.state {
+            StepState::Pending => values::StepState::Pending,
+            StepState::Running => values::StepState::Running,
+            StepState::Success => values::StepState::Success,
+            StepState::Failed => values::StepState::Failed,
+        },
+        start_at: step.started_at.map(time),
+        end_at: step.ended_at.map(time),
+        failed_msg: Some(context.text(&step.failure)),
+    }
+}

@@ -1,0 +1,50 @@
+//! What each action of the API does, who may call it, and the record of who did.
+//!
+//! ```text
+//!   dispatch ──► decode ──► authorize ──► handler
+//!     reads     View (in memory, no I/O) ──► response
+//!     changes   read the store ──► check ──► one transaction with preconditions ──► wait for the View ──► response
+//! ```
+//!
+//! A handler writes desired state and tasks. It never writes a status: the controller does that. Waiting for the view lets
+//! every caller read its own write.
+//!
+//! Nothing here knows HTTP. Time, randomness and clusters are reached through traits, so the simulation runs the same
+//! handlers.
+
+pub mod accounts;
+pub mod audit;
+mod authorize;
+mod changes;
+mod context;
+mod dispatch;
+mod dry_run;
+mod error;
+mod handlers;
+mod service;
+#[cfg(test)]
+mod tests;
+mod tickets;
+mod timer;
+mod upkeep;
+
+pub use accounts::{Accounts, Credentials, KeyPair, Rights};
+pub use audit::AuditOptions;
+pub use authorize::Access;
+pub use changes::queue::Queues;
+pub use context::Context;
+pub use dispatch::{Dispatch, Handler, Outcome};
+pub use dry_run::RequestStore;
+pub use error::Error;
+pub use handlers::{
+    backups::storage::{BackupStorage, Transferred},
+    billing::usage::{Charging, Prices},
+    data::{clusters::LiveClusters, keys::KeyAccess},
+    monitoring::{
+        discovery::{Discovery, StoredTargets},
+        prometheus::PrometheusCatalogue,
+    },
+};
+pub use service::{Limits, Service};
+pub use tickets::{STREAM_PATH, Tickets};
+pub use timer::{Timer, TokioTimer};

@@ -1,0 +1,87 @@
+//! The dependencies of the handlers.
+
+use std::sync::Arc;
+
+use cetcd_alert::Alertmanager;
+use cetcd_core::{Entropy, EtcdVersion, network::Networks};
+use cetcd_etcd::Installer;
+use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_store::{seal::Sealer, view::View};
+
+use crate::{
+    Accounts, AuditOptions, BackupStorage, Charging, KeyAccess, LiveClusters, PrometheusCatalogue, Queues,
+    RequestStore, Tickets, Timer,
+};
+
+/// What an account may have.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limits {
+    /// Instances of an account in a region, those under creation or deletion included.
+    pub instances_per_region: usize,
+    /// Instances of all accounts that can be open to the public at a time: how many public ports there are.
+    pub public_ports: usize,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { instances_per_region: 5, public_ports: 0 }
+    }
+}
+
+/// The handlers of every action, on what they need: [`Handler`](crate::Handler) is implemented for each.
+pub struct Service {
+    /// Where desired state is written.
+    pub store: Arc<RequestStore>,
+    /// What is read from; the caller drives the future that feeds it.
+    pub view: Arc<View>,
+    /// Users, keys and policies as requests are held against them.
+    pub accounts: Arc<Accounts>,
+    /// Verifies logins elsewhere.
+    pub logins: Arc<cetcd_oidc::Providers>,
+    /// Seals the secrets of a request before they are stored, and opens certificates.
+    pub sealer: Sealer,
+    /// Draws IDs and secrets.
+    pub entropy: Arc<dyn Entropy>,
+    /// Bounds every wait of a handler.
+    pub timer: Arc<dyn Timer>,
+    /// The VPCs and subnets that instances can be in.
+    pub networks: Arc<Networks>,
+    /// The regions served, as DescribeEtcdRegions is to list them.
+    pub regions: Vec<String>,
+    /// The versions of etcd on offer.
+    pub versions: Arc<dyn Installer>,
+    /// The versions on offer on Kubernetes.
+    pub images: Vec<EtcdVersion>,
+    /// The way to the members.
+    pub members: Arc<dyn LiveMembers>,
+    /// The way to clusters, for closer looks.
+    pub clusters: Arc<dyn LiveClusters>,
+    /// Where backups are.
+    pub storage: Arc<dyn BackupStorage>,
+    /// What may be done with keys of instances through the API.
+    pub key_access: KeyAccess,
+    /// Where the audit log is, which is also read from; `None` where none is written.
+    pub audit: Option<AuditOptions>,
+    /// What members' metrics said over the last two hours.
+    pub monitor: Arc<Monitor>,
+    /// What keeps the silences of alerts, where there is one.
+    pub alertmanager: Option<Alertmanager>,
+    /// Gives tickets for streams of changes.
+    pub tickets: Arc<Tickets>,
+    /// What an account may have.
+    pub limits: Limits,
+    /// What instances cost, and how long they stay after their lease.
+    pub charging: Charging,
+    /// How long both CAs are good in a rotation of credentials where a request does not say, in seconds.
+    pub overlap_seconds: u64,
+    /// What there is of Prometheus instances.
+    pub prometheus: PrometheusCatalogue,
+    /// The requests that wait to change an instance; none at the start.
+    pub queues: Queues,
+}
+
+impl std::fmt::Debug for Service {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Service").field("regions", &self.regions).field("limits", &self.limits).finish_non_exhaustive()
+    }
+}

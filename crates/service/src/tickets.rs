@@ -1,0 +1,60 @@
+//! Tickets for the console's event streams. A signed request gets one, and it opens one stream soon after. So no key is ever
+//! in a URL.
+
+use std::{
+    collections::HashMap,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use cetcd_core::Entropy;
+use tokio::time::Instant;
+
+use crate::Context;
+
+/// The path at which a ticket opens a stream.
+pub const STREAM_PATH: &str = "/console/stream";
+
+/// How long a ticket is valid.
+const LIFE: Duration = Duration::from_secs(30);
+/// The limit of unused tickets.
+const MOST: usize = 1024;
+/// The same for one user in a region, so that one user cannot take them all.
+const MOST_OF_A_USER: usize = 8;
+
+/// The unused tickets.
+#[derive(Debug, Default)]
+pub struct Tickets(Mutex<HashMap<String, Ticket>>);
+
+#[derive(Debug)]
+struct Ticket {
+    /// The request that asked for it.
+    context: Context,
+    until: Instant,
+}
+
+impl Tickets {
+    /// Returns a new ticket for the caller, or `None` if too many are unused.
+    pub fn issue(&self, context: &Context, entropy: &dyn Entropy) -> Option<String> {
+        let now = Instant::now();
+        let mut tickets = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        tickets.retain(|_, ticket| ticket.until > now);
+        let is_callers = |Ticket { context: other, .. }: &&Ticket| {
+            (&other.account, &other.region, &other.user) == (&context.account, &context.region, &context.user)
+        };
+        if tickets.len() >= MOST || tickets.values().filter(is_callers).count() >= MOST_OF_A_USER {
+            return None;
+        }
+        let mut bytes = [0; 32];
+        entropy.fill(&mut bytes);
+        let name = hex::encode(bytes);
+        tickets.insert(name.clone(), Ticket { context: context.clone(), until: now + LIFE });
+        Some(name)
+    }
+
+    /// Uses a ticket up, and returns the request that asked for it.
+    pub fn redeem(&self, ticket: &str) -> Option<Context> {
+        let taken = self.0.lock().unwrap_or_else(PoisonError::into_inner).remove(ticket);
+        taken.filter(|ticket| ticket.until > Instant::now()).map(|ticket| ticket.context)
+    }
+}

@@ -1,0 +1,58 @@
+//! The end of instances that let no client in since their lease has ended: a last backup, and after a while the deletion.
+//! Both are requests like any other, made as the account's root user.
+
+use cetcd_api::{
+    Error,
+    actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, DeleteEtcdInstance, DeleteEtcdInstanceRequest},
+};
+use cetcd_core::{Instance, backup::Snapshot, task::TaskKind};
+use jiff::Timestamp;
+
+use crate::{Handler, Service};
+
+impl Service {
+    /// Does what is due for each such instance. What fails is tried again at the next call.
+    pub async fn end_expired(&self, now: Timestamp) {
+        for id in self.view.instance_ids() {
+            let since = self.view.status(&id).and_then(|status| status.isolated_since);
+            let (Some(since), Some(instance)) = (since, self.view.instance(&id)) else { continue };
+            let instance = instance.value;
+            if instance.spec.deleting || instance.spec.deletion_protection {
+                continue;
+            }
+            if let Err(error) = self.end(&instance, since, now).await {
+                tracing::warn!(instance = %id, %error, "cannot delete an instance whose prepaid period has expired; will retry");
+            }
+        }
+    }
+
+    async fn end(&self, instance: &Instance, since: Timestamp, now: Timestamp) -> Result<(), Error> {
+        let (id, context) = (instance.id.to_string(), self.as_root(&instance.account, &instance.region, now));
+        // No client has written since: whichever came after has everything.
+        let is_last =
+            |snapshot: &Snapshot| snapshot.is_stored() && snapshot.trouble.is_none() && snapshot.taken_at() >= since;
+        let snapshots = self.view.snapshots_of(&instance.id);
+        if !snapshots.iter().any(|snapshot| is_last(snapshot)) {
+            if snapshots.iter().any(|snapshot| snapshot.is_open()) {
+                return Ok(());
+            }
+            let snapshot_name = format!("last-{}", since.strftime("%Y%m%dT%H%M%SZ"));
+            let wanted = CreateEtcdSnapshotRequest { instance_id: id, snapshot_name, user: None, password: None };
+            return Handler::<CreateEtcdSnapshot>::handle(self, &context, wanted).await.map(drop);
+        }
+        if now.duration_since(since) < self.charging.keep {
+            return Ok(());
+        }
+        let keep_backups = |instance: &mut Instance| {
+            instance.spec.delete_backups = false;
+            Ok(())
+        };
+        self.converge(&context, &id, TaskKind::ModifyAttribute, keep_backups).await?;
+        tracing::warn!(
+            instance = id,
+            "deleting the instance because it was not renewed after its prepaid period expired; its backups are kept"
+        );
+        let request = DeleteEtcdInstanceRequest { instance_id: id };
+        Handler::<DeleteEtcdInstance>::handle(self, &context, request).await.map(drop)
+    }
+}

@@ -1,0 +1,88 @@
+//! Upgrades to new patches that no person asks for. They are requests like any other, made as the account's root user.
+
+use cetcd_api::{
+    Error,
+    actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, UpgradeEtcdInstance, UpgradeEtcdInstanceRequest},
+};
+use cetcd_core::{
+    Instance,
+    patching::{self, Patch},
+    policies::Policies,
+    task::{TaskKind, TaskState},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{Handler, Service};
+
+/// An instance whose upgrade failed or was cancelled is left alone for so long.
+const AFTER_FAILURE: SignedDuration = SignedDuration::from_hours(24);
+
+/// How the name of a snapshot begins that is taken for a patch.
+const SNAPSHOT: &str = "before-patch-";
+
+impl Service {
+    /// Begins what is due, so that at most `at_once` such instances are being upgraded. What fails is tried again at the next
+    /// call.
+    pub async fn patch(&self, policies: &Policies, at_once: usize, now: Timestamp) {
+        let patched = self.view.instances_where(|instance| instance.spec.auto_patch);
+        let all: Vec<_> = patched.iter().filter_map(|one| Some((one.as_ref(), self.view.status(&one.id)?))).collect();
+        if all.is_empty() {
+            return;
+        }
+        let (mut binaries, mut images) = (self.versions.installed(), self.images.clone());
+        // A version that one instance did not take is tried on no other.
+        for failed in all.iter().filter_map(|(instance, status)| status.abandoned(&instance.spec)) {
+            for candidates in [&mut binaries, &mut images] {
+                candidates.retain(|version| *version != failed.version);
+            }
+        }
+        let upgrades = |instance: &Instance| {
+            self.view.tasks_about(&instance.id).into_iter().filter(|task| task.kind == TaskKind::UpgradeInstance)
+        };
+        let is_under_way = |instance: &Instance| {
+            upgrades(instance).any(|task| task.is_open())
+                || self
+                    .view
+                    .snapshots_of(&instance.id)
+                    .iter()
+                    .any(|one| one.is_open() && one.name.starts_with(SNAPSHOT))
+        };
+        let mut under_way = all.iter().filter(|(instance, _)| is_under_way(instance)).count();
+        for (instance, status) in &all {
+            if under_way >= at_once {
+                return;
+            }
+            if upgrades(instance)
+                .any(|task| task.state == TaskState::Failed && now.duration_since(task.updated_at) < AFTER_FAILURE)
+            {
+                continue;
+            }
+            let snapshots = self.view.snapshots_of(&instance.id);
+            let snapshots: Vec<_> = snapshots.iter().map(AsRef::as_ref).collect();
+            let candidates = if instance.spec.kubernetes.is_some() { &images } else { &binaries };
+            let Some(patch) = patching::next(instance, status, &snapshots, candidates, policies, now) else {
+                continue;
+            };
+            match self.begin_patch(instance, &patch, now).await {
+                Ok(()) => under_way += 1,
+                Err(error) => tracing::warn!(instance = %instance.id, %error, "cannot start an automatic upgrade"),
+            }
+        }
+    }
+
+    async fn begin_patch(&self, instance: &Instance, patch: &Patch, now: Timestamp) -> Result<(), Error> {
+        let (instance_id, context) = (instance.id.to_string(), self.as_root(&instance.account, &instance.region, now));
+        match patch {
+            Patch::TakeSnapshot => {
+                let snapshot_name = format!("{SNAPSHOT}{}", now.strftime("%Y%m%d-%H%M%S"));
+                let request = CreateEtcdSnapshotRequest { instance_id, snapshot_name, user: None, password: None };
+                Handler::<CreateEtcdSnapshot>::handle(self, &context, request).await.map(drop)
+            }
+            Patch::Upgrade(version) => {
+                tracing::info!(instance = instance_id, %version, "upgrading the instance because AutoUpgrade is set to patch");
+                let request = UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string() };
+                Handler::<UpgradeEtcdInstance>::handle(self, &context, request).await.map(drop)
+            }
+        }
+    }
+}

@@ -1,0 +1,339 @@
+//! A user of the API. Every request goes to the real handlers, so the simulation meets their checks and refusals.
+
+use std::{
+    future::poll_fn,
+    pin::pin,
+    sync::{Arc, Mutex, PoisonError},
+};
+
+use cetcd_api::{
+    Action, Code, Error, Language,
+    actions::{self as api},
+    structures::{
+        ChargePrepaidConfig, EtcdAdvancedSettings, EtcdBackupSettings, EtcdRestoreTarget, EtcdSecuritySettings,
+        InstanceConfig,
+    },
+    values::{AutoUpgrade, ChargeType, RenewFlag},
+};
+use cetcd_controller::World;
+use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
+use cetcd_service::{Access, Context, Handler, Service, accounts::ROOT_ACCOUNT};
+use futures::future::BoxFuture;
+
+use crate::{
+    Sim,
+    fakes::{self, REGION, VERSIONS},
+};
+
+const SUBNETS: [&str; 3] = ["subnet-abcd1234", "subnet-abcd2345", "subnet-abcd3456"];
+
+/// What a simulated creation asks for.
+#[derive(Debug, Clone)]
+pub struct Wanted {
+    /// Its ID; drawn, where it is not given.
+    pub id: Option<InstanceId>,
+    /// Number of members.
+    pub size: u8,
+    /// The oldest of the versions that there are, in place of the one in the middle.
+    pub old: bool,
+    /// How clients reach it.
+    pub security: Security,
+    /// Whether a password for backups is sealed with it.
+    pub password: bool,
+    /// Seconds between two backups.
+    pub backup_seconds: u64,
+}
+
+/// A change that takes time.
+#[derive(Debug, Clone)]
+pub enum Change {
+    /// To another number of members.
+    Resize(u8),
+    /// To the next version that there is.
+    Upgrade,
+    /// Another limit of memory, in GiB, and number of members at once.
+    Configure(u32, u8),
+    /// To those of the three subnets, by number.
+    Move(Vec<usize>),
+    /// Authentication on or off, where that is said, and a new password of root, where one is given.
+    Auth {
+        /// Whether it is to be on.
+        enabled: Option<bool>,
+        /// The number of the new password, whose text is `password-NUMBER`.
+        password: Option<u64>,
+    },
+    /// To what the snapshot of that name holds.
+    Restore(String),
+    /// To another CA; how many seconds the former is good.
+    Rotate(u64),
+    /// Open to the public, or not.
+    Internet(bool),
+    /// Something that is done once: to one member, or to all.
+    Operate(OperationKind, Option<u32>),
+    /// To a prepaid month that does not renew by itself.
+    Prepay,
+    /// One more prepaid month.
+    Renew,
+    /// To automatic upgrades to new patch releases.
+    AutoPatch,
+}
+
+/// A connection to one control plane.
+#[derive(Clone)]
+pub struct Client(Arc<Connection>);
+
+struct Connection {
+    sim: Sim,
+    world: World,
+    service: Service,
+    /// Brings the handlers' view up to date when it is polled.
+    follow: Mutex<BoxFuture<'static, ()>>,
+}
+
+impl Sim {
+    /// Connects to a control plane that has just started.
+    pub fn client(&self) -> Client {
+        let world = self.world();
+        let (service, follow) = fakes::service(self, &world);
+        Client(Arc::new(Connection { sim: self.clone(), world, service, follow: Mutex::new(follow) }))
+    }
+}
+
+impl Client {
+    /// Creates an instance.
+    pub async fn create(&self, wanted: &Wanted) -> Result<InstanceId, Error> {
+        let security_settings = Some(EtcdSecuritySettings {
+            https: Some(wanted.security.https),
+            client_cert_auth: Some(wanted.security.client_cert_auth),
+        });
+        let backup_settings = Some(EtcdBackupSettings {
+            backup_interval: wanted.backup_seconds.cast_signed(),
+            max_backup_count: 2,
+            password: wanted.password.then(|| "secret".to_owned()),
+            ..Default::default()
+        });
+        let request = api::CreateEtcdInstanceRequest {
+            name: "simulated".to_owned(),
+            vpc_id: "vpc-abcd1234".to_owned(),
+            service_subnet_id: SUBNETS[0].to_owned(),
+            subnet_ids: SUBNETS.map(str::to_owned).to_vec(),
+            etcd_version: wanted.version(),
+            size: wanted.size.into(),
+            advanced_settings: Some(EtcdAdvancedSettings { security_settings, backup_settings, ..Default::default() }),
+            ..Default::default()
+        };
+        if let Some(id) = &wanted.id {
+            self.0.sim.state().draw_next(id);
+        }
+        parse(&self.call::<api::CreateEtcdInstance>(request).await?.instance_id)
+    }
+
+    /// Restores a snapshot into a new instance with the size and version of `wanted`.
+    pub async fn restore_to_new(&self, source: &InstanceId, name: &str, wanted: &Wanted) -> Result<InstanceId, Error> {
+        let target = EtcdRestoreTarget {
+            name: "restored".to_owned(),
+            size: Some(wanted.size.into()),
+            etcd_version: Some(wanted.version()).filter(|_| !wanted.old),
+            ..Default::default()
+        };
+        self.restore(source, name, Some(target)).await
+    }
+
+    /// Deletes an instance. One that is already gone is no error.
+    pub async fn delete(&self, id: &InstanceId) -> Result<(), Error> {
+        let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string() };
+        match self.send::<api::DeleteEtcdInstance>(request).await {
+            Err(error) if error.code() == Code::ResourceNotFound => Ok(()),
+            done => done,
+        }
+    }
+
+    /// Asks for a snapshot.
+    pub async fn snapshot(&self, id: &InstanceId, name: &str) -> Result<(), Error> {
+        let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
+        let request = api::CreateEtcdSnapshotRequest { instance_id, snapshot_name, ..Default::default() };
+        self.send::<api::CreateEtcdSnapshot>(request).await
+    }
+
+    /// Deletes a snapshot.
+    pub async fn delete_snapshot(&self, id: &InstanceId, name: &str) -> Result<(), Error> {
+        let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
+        let request = api::DeleteEtcdSnapshotRequest { instance_id, snapshot_name, ..Default::default() };
+        self.send::<api::DeleteEtcdSnapshot>(request).await
+    }
+
+    /// Cancels the change that is running. Returns `false` if there is none.
+    pub async fn cancel(&self, id: &InstanceId) -> Result<bool, Error> {
+        let open = {
+            let state = self.0.sim.state();
+            let mut tasks = state.audit.tasks.values();
+            tasks.find(|task| task.instance == *id && task.is_open() && task.kind.changes_instance()).cloned()
+        };
+        let Some(task) = open else { return Ok(false) };
+        self.send::<api::CancelEtcdTask>(api::CancelEtcdTaskRequest { task_id: task.id }).await.map(|()| true)
+    }
+
+    /// Asks for a change. Returns `false` if it was accepted and the desired state is as before.
+    pub async fn change(&self, id: &InstanceId, change: &Change) -> Result<bool, Error> {
+        let spec = || self.0.sim.state().audit.instances.get(id).map(|instance| instance.spec.clone());
+        let before = spec();
+        self.request(id, change).await?;
+        Ok(spec() != before)
+    }
+
+    /// Runs one round of the requests that the service makes by itself.
+    pub async fn upkeep(&self) {
+        let Connection { service, world, .. } = &*self.0;
+        self.following(service.end_expired(world.clock.now())).await;
+        self.following(service.patch(&world.policies, 1, world.clock.now())).await;
+    }
+
+    async fn request(&self, id: &InstanceId, change: &Change) -> Result<(), Error> {
+        let instance_id = id.to_string();
+        let attributes = api::ModifyEtcdAttributeRequest { instance_id: id.to_string(), ..Default::default() };
+        let configuration = api::ModifyEtcdConfigurationRequest { instance_id: id.to_string(), ..Default::default() };
+        match change {
+            Change::Resize(size) => {
+                let request = api::ResizeEtcdInstanceRequest { instance_id, size: (*size).into() };
+                self.send::<api::ResizeEtcdInstance>(request).await
+            }
+            Change::Upgrade => {
+                let from = self.0.sim.state().audit.instances.get(id).map(|instance| instance.spec.version.clone());
+                let [.., newest] = VERSIONS;
+                let next = VERSIONS.into_iter().find(|version| Some(version) > from.as_ref()).unwrap_or(newest);
+                let request = api::UpgradeEtcdInstanceRequest { instance_id, etcd_version: next.to_string() };
+                self.send::<api::UpgradeEtcdInstance>(request).await
+            }
+            Change::Configure(memory_gib, size) => {
+                let instance_config = Some(InstanceConfig { cpu: 1, mem: (*memory_gib).into(), size: (*size).into() });
+                let request = api::ModifyEtcdConfigurationRequest { instance_config, ..configuration };
+                self.send::<api::ModifyEtcdConfiguration>(request).await
+            }
+            Change::Move(subnets) => {
+                let subnet_ids = Some(subnets.iter().map(|number| SUBNETS[*number].to_owned()).collect());
+                self.send::<api::ModifyEtcdAttribute>(api::ModifyEtcdAttributeRequest { subnet_ids, ..attributes })
+                    .await
+            }
+            Change::Auth { enabled: Some(false), .. } => {
+                self.send::<api::DisableEtcdAuth>(api::DisableEtcdAuthRequest { instance_id }).await
+            }
+            Change::Auth { enabled, password } => {
+                let password = password.map(|number| format!("password-{number}"));
+                let request = api::ModifyEtcdAttributeRequest { enable_auth: *enabled, password, ..attributes };
+                self.send::<api::ModifyEtcdAttribute>(request).await
+            }
+            Change::Restore(name) => self.restore(id, name, None).await.map(drop),
+            Change::Rotate(seconds) => {
+                let overlap_seconds = Some(*seconds);
+                let request = api::RotateEtcdCredentialsRequest { instance_id, overlap_seconds, end_overlap: None };
+                self.send::<api::RotateEtcdCredentials>(request).await
+            }
+            Change::Internet(true) => {
+                let allowed_networks = vec!["10.0.0.0".to_owned()];
+                self.send::<api::EnableEtcdInternet>(api::EnableEtcdInternetRequest { instance_id, allowed_networks })
+                    .await
+            }
+            Change::Internet(false) => {
+                self.send::<api::DisableEtcdInternet>(api::DisableEtcdInternetRequest { instance_id }).await
+            }
+            Change::Operate(kind, ordinal) => self.operate(id, *kind, *ordinal).await,
+            Change::Prepay => {
+                let request = api::ModifyEtcdConfigurationRequest {
+                    charge_type: Some(ChargeType::Prepaid),
+                    prepaid_config: Some(ChargePrepaidConfig {
+                        period: 1,
+                        renew_flag: RenewFlag::NotifyAndManualRenew,
+                    }),
+                    ..configuration
+                };
+                self.send::<api::ModifyEtcdConfiguration>(request).await
+            }
+            Change::Renew => {
+                self.send::<api::RenewEtcdInstance>(api::RenewEtcdInstanceRequest { instance_id, period: 1 }).await
+            }
+            Change::AutoPatch => {
+                let auto_upgrade = Some(AutoUpgrade::Patch);
+                let request = api::ModifyEtcdSettingsRequest { instance_id, auto_upgrade, ..Default::default() };
+                self.send::<api::ModifyEtcdSettings>(request).await
+            }
+        }
+    }
+
+    async fn operate(&self, id: &InstanceId, kind: OperationKind, ordinal: Option<u32>) -> Result<(), Error> {
+        let (instance_id, member) = (id.to_string(), ordinal.map(|ordinal| id.member_name(ordinal)));
+        match kind {
+            OperationKind::RestartMembers => {
+                self.send::<api::RestartEtcdMembers>(api::RestartEtcdMembersRequest { instance_id, member }).await
+            }
+            OperationKind::MoveLeader => {
+                self.send::<api::MoveEtcdLeader>(api::MoveEtcdLeaderRequest { instance_id, member }).await
+            }
+            OperationKind::DefragmentMembers => {
+                self.send::<api::DefragmentEtcdMembers>(api::DefragmentEtcdMembersRequest { instance_id, member }).await
+            }
+            OperationKind::CompactHistory => {
+                self.send::<api::CompactEtcdHistory>(api::CompactEtcdHistoryRequest { instance_id }).await
+            }
+        }
+    }
+
+    async fn restore(
+        &self,
+        id: &InstanceId,
+        name: &str,
+        new_instance: Option<EtcdRestoreTarget>,
+    ) -> Result<InstanceId, Error> {
+        let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
+        let request = api::RestoreEtcdSnapshotRequest { instance_id, snapshot_name, new_instance, skip_backup: None };
+        parse(&self.call::<api::RestoreEtcdSnapshot>(request).await?.instance_id)
+    }
+
+    async fn send<A: Action>(&self, request: A::Request) -> Result<(), Error>
+    where
+        Service: Handler<A>,
+    {
+        self.call::<A>(request).await.map(drop)
+    }
+
+    async fn call<A: Action>(&self, request: A::Request) -> Result<A::Response, Error>
+    where
+        Service: Handler<A>,
+    {
+        let context = Context {
+            request_id: uuid::Uuid::nil(),
+            account: ROOT_ACCOUNT.into(),
+            user: ROOT_ACCOUNT.into(),
+            secret_id: "AKIDsimulated".into(),
+            access: Access::ROOT,
+            region: REGION.into(),
+            language: Language::En,
+            source_ip: std::net::Ipv4Addr::LOCALHOST.into(),
+            now: self.0.world.clock.now(),
+        };
+        let result = self.following(Handler::<A>::handle(&self.0.service, &context, request)).await;
+        if let Err(error) = &result {
+            self.0.sim.state().note(format_args!("{} fails: {error}", A::INFO.name));
+        }
+        result
+    }
+
+    /// Runs `work`, and lets the view catch up before each of its steps. No other task would poll the view.
+    async fn following<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        poll_fn(|context| {
+            let _ = self.0.follow.lock().unwrap_or_else(PoisonError::into_inner).as_mut().poll(context);
+            work.as_mut().poll(context)
+        })
+        .await
+    }
+}
+
+impl Wanted {
+    fn version(&self) -> String {
+        VERSIONS[usize::from(!self.old)].to_string()
+    }
+}
+
+fn parse(id: &str) -> Result<InstanceId, Error> {
+    InstanceId::parse(id).ok_or_else(Error::internal)
+}

@@ -1,0 +1,171 @@
+//! The real handlers, wired to the simulated world.
+
+use std::{collections::BTreeMap, sync::Arc, task::Poll, time::Duration};
+
+use async_trait::async_trait;
+use cetcd_controller::{World, backups::Backups};
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId,
+    backup::{Finding, Snapshot, TroubleKind},
+    member::{LogPage, LogRange},
+    status::MemberRecord,
+};
+use cetcd_etcd::{
+    Binaries, Installer, MemberStatus,
+    browse::{FoundLease, KeyPage, KeyRange},
+    edit::Edit,
+    users::{Change, Page, Part, Role, User},
+};
+use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_service::{
+    Accounts, BackupStorage, Charging, KeyAccess, Limits, LiveClusters, PrometheusCatalogue, Queues, RequestStore,
+    Service, Timer, Transferred,
+};
+use cetcd_store::{Store, view::View};
+use futures::{FutureExt, future::BoxFuture};
+use jiff::SignedDuration;
+
+use super::{SimBackups, VERSIONS, store::NEVER_WAITS};
+use crate::Sim;
+
+pub(crate) const REGION: &str = "ap-guangzhou";
+
+/// How long an instance is kept after its lease has expired.
+pub(crate) const KEPT_AFTER_EXPIRY: SignedDuration = SignedDuration::from_secs(60);
+
+/// Returns the handlers, and the future that keeps their view current. Their reads and writes of the store pass the gate.
+/// The view does not, because in production it is memory.
+pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, ()>) {
+    let memory: Arc<dyn Store> = Arc::new(sim.store().clone());
+    let (view, follow) = View::follow(Arc::clone(&memory)).now_or_never().and_then(Result::ok).expect(NEVER_WAITS);
+    let accounts = Accounts::load(memory, world.sealer.clone()).now_or_never().and_then(Result::ok).expect(NEVER_WAITS);
+    let outside = Arc::new(Outside(sim.clone()));
+    let options = cetcd_monitor::Options::default();
+    let service = Service {
+        store: RequestStore::new(Arc::clone(&world.store)),
+        monitor: Monitor::new(Arc::clone(&view), Arc::clone(&outside) as _, Arc::clone(&world.clock), options),
+        view,
+        accounts,
+        logins: Arc::new(cetcd_oidc::Providers::new(BTreeMap::new(), "")),
+        sealer: world.sealer.clone(),
+        entropy: Arc::clone(&world.entropy),
+        timer: Arc::clone(&outside) as _,
+        networks: Arc::clone(&world.networks),
+        regions: vec![REGION.to_owned()],
+        versions: Arc::clone(&outside) as _,
+        images: Vec::new(),
+        members: Arc::clone(&outside) as _,
+        clusters: Arc::clone(&outside) as _,
+        storage: outside,
+        key_access: KeyAccess::Off,
+        audit: None,
+        alertmanager: None,
+        tickets: Arc::default(),
+        limits: Limits { instances_per_region: 8, public_ports: 8 },
+        charging: Charging { keep: KEPT_AFTER_EXPIRY, ..Charging::default() },
+        overlap_seconds: 3600,
+        prometheus: PrometheusCatalogue::default(),
+        queues: Queues::default(),
+    };
+    (service, follow.boxed())
+}
+
+/// All that handlers reach beside the store.
+struct Outside(Sim);
+
+/// Keys, users, logs and metrics of members are not modelled.
+const NOT_SIMULATED: &str = "the simulation has no such data";
+
+#[async_trait]
+impl Timer for Outside {
+    async fn sleep(&self, duration: Duration) {
+        let until = self.0.state().now.saturating_add(duration.as_millis().try_into().unwrap_or(i64::MAX));
+        // The schedule polls every request in turn, so no waker is needed.
+        std::future::poll_fn(|_| if self.0.state().now < until { Poll::Pending } else { Poll::Ready(()) }).await;
+    }
+}
+
+#[async_trait]
+impl Installer for Outside {
+    fn binaries(&self, _: &EtcdVersion) -> Option<Binaries> {
+        None
+    }
+
+    async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
+        unreachable!("a handler installs etcd {version}")
+    }
+
+    fn installed(&self) -> Vec<EtcdVersion> {
+        self.available()
+    }
+
+    fn available(&self) -> Vec<EtcdVersion> {
+        VERSIONS.to_vec()
+    }
+}
+
+#[async_trait]
+impl BackupStorage for Outside {
+    async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, String> {
+        SimBackups(self.0.clone()).stored(instance, bucket).await.map_err(|error| error.reason)
+    }
+
+    async fn locate(&self, snapshot: &Snapshot) -> Finding {
+        match SimBackups(self.0.clone()).locate(std::slice::from_ref(snapshot)).await {
+            Ok(mut findings) => findings.remove(0),
+            Err(error) => Finding::Unusable(TroubleKind::Unreadable, error.reason),
+        }
+    }
+
+    fn transferred(&self, _: &str) -> Option<Transferred> {
+        None
+    }
+}
+
+#[async_trait]
+impl LiveMembers for Outside {
+    async fn metrics(&self, _: &Instance, _: &MemberRecord) -> Result<String, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+}
+
+#[async_trait]
+impl LiveClusters for Outside {
+    async fn auth_enabled(&self, instance: &Instance, _: &[MemberRecord]) -> Result<bool, String> {
+        let state = self.0.state();
+        let serving = state.host.serving_cluster(&instance.id, state.now).and(state.host.clusters.get(&instance.id));
+        serving.map(|cluster| cluster.auth).ok_or_else(|| "no member serves".to_owned())
+    }
+
+    async fn status(&self, _: &Instance, _: &MemberRecord) -> Result<MemberStatus, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    async fn log(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    async fn keys(&self, _: &Instance, _: &[MemberRecord], _: &KeyRange) -> Result<KeyPage, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    async fn leases(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<FoundLease>, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    async fn users(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<User>, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    async fn roles(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<Role>, String> {
+        Err(NOT_SIMULATED.to_owned())
+    }
+
+    async fn edit(&self, _: &Instance, _: &[MemberRecord], _: &Edit) -> cetcd_etcd::Result<bool> {
+        unreachable!("{NOT_SIMULATED}")
+    }
+
+    async fn change_users(&self, _: &Instance, _: &[MemberRecord], _: &Change) -> cetcd_etcd::Result<()> {
+        unreachable!("{NOT_SIMULATED}")
+    }
+}

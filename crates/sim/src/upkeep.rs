@@ -1,0 +1,166 @@
+//! Scenarios of the requests that the service makes by itself: it deletes an instance whose lease has expired, and upgrades
+//! one to a new patch release. The control plane crashes and its calls fail meanwhile.
+
+use cetcd_core::{Instance, InstanceId, backup::Snapshot, instance::Security, window::Window};
+use futures::executor::block_on;
+use jiff::Timestamp;
+
+use crate::{
+    Change, Flaw, Odds, Schedule, Sim, Wanted, Weather,
+    fakes::{KEPT_AFTER_EXPIRY, VERSIONS},
+    sim::State,
+};
+
+/// The interval of the real upkeep, in milliseconds.
+const EVERY: i64 = 15_000;
+/// How long everything may take once nothing fails any more.
+const BOUND: i64 = 600_000;
+
+/// How often each ending was reached, so that a test can tell that it was explored.
+#[derive(Debug, Default)]
+pub struct Counts {
+    /// Instances that were deleted after their lease.
+    pub expired: u64,
+    /// Instances that were renewed after their lease had expired, and served again.
+    pub renewed: u64,
+    /// Instances that were upgraded.
+    pub patched: u64,
+}
+
+/// Runs the scenario of `seed`. The error names the seed and the first violation.
+pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
+    let outcome = Scenario::begin(seed).and_then(|mut scenario| match seed % 3 {
+        0 => scenario.expire().map(|()| counts.expired += 1),
+        1 => scenario.renew().map(|()| counts.renewed += 1),
+        _ => scenario.patch().map(|()| counts.patched += 1),
+    });
+    outcome.map_err(|violation| format!("upkeep seed {seed}: {violation}"))
+}
+
+struct Scenario {
+    sim: Sim,
+    schedule: Schedule,
+    id: InstanceId,
+    next_upkeep: i64,
+}
+
+impl Scenario {
+    /// A world with one running instance.
+    fn begin(seed: u64) -> Result<Self, String> {
+        let sim = Sim::new(seed, Flaw::None, false);
+        let size = sim.state().rng.pick(&[1, 3]).unwrap_or(1);
+        let security = Security::default();
+        let wanted = Wanted { id: None, size, old: false, security, password: false, backup_seconds: 3600 };
+        let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
+        let mut scenario = Self { schedule: Schedule::new(&sim).keeping_backups(), sim, id, next_upkeep: 0 };
+        scenario.until("the instance runs", |state, id| Ok(state.unsettled(id).is_none()))?;
+        Ok(scenario)
+    }
+
+    /// The instance is deleted only after its grace period, and a snapshot with all its writes outlives it.
+    fn expire(&mut self) -> Result<(), String> {
+        let since = self.let_lease_expire()?;
+        self.through_a_storm("the instance is deleted", |state, id| {
+            let instance = state.audit.instances.get(id);
+            if instance.is_some_and(|instance| !instance.spec.deleting) {
+                return Ok(false);
+            }
+            if state.clock().duration_since(since) < KEPT_AFTER_EXPIRY {
+                return Err("the instance is deleted before its grace period is over".to_owned());
+            }
+            let is_last = |snapshot: &Snapshot| snapshot.is_stored() && snapshot.taken_at() >= since;
+            if !state.audit.snapshots.values().any(is_last) {
+                return Err("the instance is deleted without a last snapshot".to_owned());
+            }
+            Ok(instance.is_none())
+        })
+    }
+
+    /// An instance that is renewed in its grace period is never deleted, and serves again.
+    fn renew(&mut self) -> Result<(), String> {
+        let since = self.let_lease_expire()?;
+        self.ask(&Change::Renew)?;
+        self.through_a_storm("the instance serves again", |state, id| {
+            instance(state, id)?;
+            Ok(state.unsettled(id).is_none() && state.clock().duration_since(since) > KEPT_AFTER_EXPIRY * 2)
+        })
+    }
+
+    /// The upgrade starts only in the maintenance window, and only after a snapshot has passed its restore test.
+    fn patch(&mut self) -> Result<(), String> {
+        self.ask(&Change::AutoPatch)?;
+        let is_unpatched = |state: &State, id: &InstanceId| Ok::<_, String>(instance(state, id)?.spec.upgrades == 0);
+        let later = self.sim.state().now + 3 * EVERY;
+        self.until("time has passed outside the window", |state, id| {
+            let is_early = !is_unpatched(state, id)? && !Window::default().contains(state.clock());
+            if is_early { Err("the upgrade starts outside the window".to_owned()) } else { Ok(state.now > later) }
+        })?;
+        while !Window::default().contains(self.sim.state().clock()) {
+            self.sim.pass_hours(1);
+        }
+        self.through_a_storm("the instance is upgraded", |state, id| {
+            if !is_unpatched(state, id)? && !state.audit.snapshots.values().any(Snapshot::is_verified) {
+                return Err("the upgrade starts without a tested snapshot".to_owned());
+            }
+            Ok(instance(state, id)?.spec.version == VERSIONS[2] && state.unsettled(id).is_none())
+        })
+    }
+
+    /// Returns the time at which the instance stopped serving clients.
+    fn let_lease_expire(&mut self) -> Result<Timestamp, String> {
+        self.ask(&Change::Prepay)?;
+        self.sim.pass_hours(32 * 24);
+        let since = |state: &State, id: &InstanceId| state.audit.status.get(id)?.isolated_since;
+        self.until("the instance is isolated", |state, id| Ok(since(state, id).is_some()))?;
+        since(&self.sim.state(), &self.id).ok_or_else(|| "the instance is not isolated".to_owned())
+    }
+
+    fn ask(&self, change: &Change) -> Result<(), String> {
+        block_on(self.sim.client().change(&self.id, change)).map(drop).map_err(|error| error.to_string())
+    }
+
+    /// Like [`until`](Self::until), with failures and crashes during the first minutes.
+    fn through_a_storm(
+        &mut self,
+        what: &str,
+        check: impl Fn(&State, &InstanceId) -> Result<bool, String>,
+    ) -> Result<(), String> {
+        let (bad, calm_at) = {
+            let mut state = self.sim.state();
+            (state.rng.below(4), state.now + state.rng.below(180_000).cast_signed())
+        };
+        self.sim.set_weather(Weather::Random(Odds { fail: bad * 4, crash: bad, conflict: bad * 4 }));
+        self.until("the storm is over", |state, id| Ok(check(state, id)? || state.now >= calm_at))?;
+        self.sim.set_weather(Weather::Calm);
+        self.until(what, check)
+    }
+
+    /// Runs the control plane with its upkeep until `check` returns `true` or a violation.
+    fn until(&mut self, what: &str, check: impl Fn(&State, &InstanceId) -> Result<bool, String>) -> Result<(), String> {
+        let deadline = self.sim.state().now + BOUND;
+        loop {
+            if let Some(violation) = self.sim.violations().into_iter().next() {
+                return Err(violation);
+            }
+            let state = self.sim.state();
+            if check(&state, &self.id)? {
+                return Ok(());
+            }
+            let now = state.now;
+            if now > deadline {
+                return Err(format!("timed out waiting until {what}: {:?}", state.unsettled(&self.id)));
+            }
+            drop(state);
+            if now >= self.next_upkeep {
+                self.next_upkeep = now + EVERY;
+                self.schedule.call(|client| async move { client.upkeep().await });
+            }
+            self.schedule.step();
+        }
+    }
+}
+
+fn instance<'a>(state: &'a State, id: &InstanceId) -> Result<&'a Instance, String> {
+    let kept = state.audit.instances.get(id).filter(|instance| !instance.spec.deleting);
+    kept.ok_or_else(|| "an instance that is paid for is deleted".to_owned())
+}
