@@ -117,22 +117,38 @@ def test_an_expired_lease(server, night):
     night.shows("LeaseRuns", ("needs renewing", "需要续费"), ("expired at 2026-01-01", "已于 2026-01-01"), f"cetcd renew {instance}")
 
 
-def test_a_failed_backup(server, night):
-    instance = night.begin("failed-backup")
+@contextlib.contextmanager
+def failing_backup(server, instance, folder):
+    """Makes a backup due and replaces `folder` with a file, so that the backup fails."""
     [policy] = cetcd(server, "policy", "list", instance, "-o", "json")
     assert server.stop() == 0
     edit(server, f"/policies/{instance}/{policy['Name']}", lambda record: record.update(created_at="2026-01-01T00:00:00Z"))  # due now
-    storage = server.data_dir / "backups"
-    storage.mkdir(exist_ok=True)
-    aside = storage.rename(storage.with_name("aside"))
-    storage.touch()
+    folder.mkdir(parents=True, exist_ok=True)
+    aside = folder.rename(server.data_dir / "aside")
+    folder.touch()
     try:
         server.start()
         until("a try has failed", lambda: "Not a directory" in str(cetcd(server, "snapshot", "list", instance, "-o", "json")))
-        night.shows("BackupsRecent", ("a backup failed", "备份失败"), ("Not a directory",) * 2, f"cetcd snapshot list {instance}")
+        yield
     finally:
-        storage.unlink()
-        aside.rename(storage)
+        folder.unlink()
+        aside.rename(folder)
+
+
+def test_a_failed_backup(server, night):
+    instance = night.begin("failed-backup")
+    with failing_backup(server, instance, server.data_dir / "backups" / instance):
+        night.shows("BackupsRecent", ("a backup failed", "备份失败"), ("Not a directory",) * 2, f"cetcd snapshot list {instance}")
+
+
+def test_failing_storage_is_shown_instead_of_the_failed_backup(server, night):
+    instance = night.begin("failing-storage")
+    with failing_backup(server, instance, server.data_dir / "backups"):
+        night.shows("BackupStorageUsable", ("backup storage is failing", "备份存储不可用"), ("Not a directory",) * 2, "cetcd doctor")
+    # The storage is shared, so its failure would hide the faults of later tests. The server probes it on startup.
+    assert server.stop() == 0
+    server.start()
+    until("the storage probe passes", lambda: not night.is_known("BackupStorageUsable"), 120)
 
 
 def test_a_failed_upgrade(server, night, version):

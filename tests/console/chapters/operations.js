@@ -83,9 +83,9 @@ chapter('a page whose server goes away says that clusters go on, and one that mi
   await page.getByRole('link', { name: NAME }).waitFor();
   const away = page.getByText('Clusters keep serving');
   await page.route(`${ORIGIN}/`, (route) => route.abort());
-  await away.waitFor();
+  await away.and(page.locator('.banner')).waitFor(); // a failed request in the page may show the same text
   await page.unroute(`${ORIGIN}/`);
-  await away.waitFor({ state: 'hidden' });
+  await away.first().waitFor({ state: 'hidden' });
 
   // As after an upgrade of the server.
   await page.route(/assets\/TasksPage/, (route) => route.fulfill({ status: 404 }), { times: 1 });
