@@ -198,7 +198,7 @@ def test_earlier_locations_stay_readable_and_can_be_moved(service, minio):
         # What an interrupted move leaves, or a copy that went wrong.
         (key,) = earlier.list(f"{PREFIX}/{instance}/data/")
         minio.put(key, bytes(len(earlier.get(key))))
-        results = service.cli("snapshot", "move", instance, "--output", "json")
+        results = service.cli("snapshot", "move", service.etcd["Name"], "--output", "json")
         assert {result["Name"]: result["Result"] for result in results} == {"in-folder": "moved", "in-earlier": "moved"}
         assert minio.get(key) == earlier.get(key)
     shutil.rmtree(service.server.data_dir / "backups" / instance)
@@ -251,7 +251,7 @@ def test_old_records_are_found_in_a_location_given_by_hand(service, minio, tmp_p
         service.wait("first", State="missing", Location=None)
         assert "is missing" in service.cli("snapshot", "move", code=1)
         assert "SignatureDoesNotMatch" in service.cli("snapshot", "move", "--from", unknown_storage.url(), code=1)
-        (tmp_path / "secret").write_text(unknown_storage.secret + "\n")
+        (tmp_path / "secret").write_text(unknown_storage.secret + "\r\n", encoding="utf-8-sig")
         credentials = ["--from-access-key-id", ACCESS_KEY, "--from-secret-file", str(tmp_path / "secret")]
         service.cli("snapshot", "move", "--from", unknown_storage.url(), *credentials)
     service.wait("first", State="done", ProofState="passed", Location=minio.url())

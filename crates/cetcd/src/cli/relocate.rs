@@ -1,6 +1,11 @@
 //! `cetcd snapshot move`: brings snapshots from earlier locations to `backup.url`.
 
-use std::{collections::BTreeSet, path::PathBuf};
+use std::{
+    collections::BTreeSet,
+    fs::File,
+    io::Read,
+    path::{Path, PathBuf},
+};
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::{
@@ -8,16 +13,19 @@ use cetcd_backup::{
     store::{self, Credentials},
 };
 use cetcd_controller::backups::{Moved, StoredBackups};
-use cetcd_core::{InstanceId, backup::Snapshot};
+use cetcd_core::backup::Snapshot;
 use cetcd_store::{Store, records};
 use serde_json::{Value, json};
 
 use super::{
     Global,
     background::stop_signal,
+    names,
     output::{inform, print, text},
     stored::on_the_host,
 };
+
+const MOST_SECRET_BYTES: usize = 4096;
 
 /// Moves snapshots to the configured location.
 #[derive(Debug, clap::Args)]
@@ -63,21 +71,32 @@ fn credentials(wanted: &Move) -> Result<Option<Credentials>> {
     let Some((id, file)) = wanted.from_access_key_id.as_ref().zip(wanted.from_secret_file.as_ref()) else {
         return Ok(None);
     };
-    let secret = std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?;
-    let secret_access_key = secret.trim().to_owned().into();
+    let secret_access_key = read_secret(file).with_context(|| format!("cannot use {}", file.display()))?.into();
     Ok(Some(Credentials { access_key_id: id.clone(), secret_access_key, session_token: None }))
 }
 
+fn read_secret(file: &Path) -> Result<String> {
+    let mut bytes = Vec::new();
+    File::open(file)?.take(MOST_SECRET_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+    ensure!(bytes.len() <= MOST_SECRET_BYTES, "it is larger than {MOST_SECRET_BYTES} bytes");
+    let text = std::str::from_utf8(&bytes).ok().context("it must be UTF-8 text")?;
+    let secret = text.trim_start_matches('\u{feff}').trim();
+    ensure!(
+        !secret.is_empty() && !secret.contains(char::is_control),
+        "it must be UTF-8 text with only the secret access key, on one line"
+    );
+    Ok(secret.to_owned())
+}
+
 /// The stored snapshots of the named instances, the newest first.
-async fn chosen(store: &dyn Store, names: &[String]) -> Result<Vec<Snapshot>> {
+async fn chosen(store: &dyn Store, wanted: &[String]) -> Result<Vec<Snapshot>> {
     let mut all = Vec::new();
     for entry in &store.range(records::SNAPSHOTS).await?.entries {
         all.push(records::decode::<Snapshot>(entry)?.value);
     }
     let mut ids = BTreeSet::new();
-    for name in names {
-        let id =
-            InstanceId::parse(name).with_context(|| format!("{name:?} is not an instance ID such as etcd-abcd1234"))?;
+    for name in wanted {
+        let id = names::in_store(store, name).await?;
         let is_known = all.iter().any(|snapshot| snapshot.instance == id)
             || store.get(&records::instance_key(&id)).await?.is_some();
         ensure!(is_known, "the service has no record of {id}; `cetcd snapshot adopt {id}` registers its snapshots");
