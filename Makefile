@@ -30,7 +30,7 @@ e2e:  ## run the long client tests
 e2e-remote:  ## run the client tests with members under an agent
 	@scripts/test --remote
 
-night:  ## inject seven faults, and check how the console and the CLI report them
+night:  ## inject eight faults, and check how the console and the CLI report them
 	@bash -c '. scripts/lib.sh && need_cargo && build_server' && tests/run -m night -s
 
 e2e-kubernetes:  ## test members as pods, node failures and the chart on a local three-node Kubernetes (needs root)

@@ -38,12 +38,12 @@ test('someone whom it trusts comes back to where they were going, and sees chang
   const stream = page.waitForResponse((answer) => answer.url() === `${URL}/console/stream` && answer.ok());
   await page.goto(`${URL}/instances?q=orders`);
   await logIn('ann');
-  await page.getByRole('heading', { name: 'Instances' }).waitFor();
+  await page.getByRole('heading', { name: 'Instances', exact: true }).waitFor();
   assert.equal(page.url(), `${URL}/instances?q=orders`);
   await stream;
 });
 
 test('the login lasts as long as the tab', async () => {
   await page.reload();
-  await page.getByRole('heading', { name: 'Instances' }).waitFor();
+  await page.getByRole('heading', { name: 'Instances', exact: true }).waitFor();
 });

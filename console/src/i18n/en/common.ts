@@ -26,7 +26,7 @@ export const common = {
   'nav.tasks': 'Tasks',
   'nav.users': 'Users',
   'theme.dark': 'Dark',
-  'theme.label': 'Change theme (current: {now})',
+  'theme.label': 'Theme: {now}. Click to change',
   'theme.light': 'Light',
   'theme.system': 'System',
 

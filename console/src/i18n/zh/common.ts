@@ -27,7 +27,7 @@ export const common: Record<keyof typeof en, string> = {
   'nav.tasks': '任务',
   'nav.users': '用户',
   'theme.dark': '深色',
-  'theme.label': '切换主题（当前：{now}）',
+  'theme.label': '主题：{now}，点击切换',
   'theme.light': '浅色',
   'theme.system': '跟随系统',
 
