@@ -184,7 +184,7 @@ impl Remote {
         tokio::select! {
             biased;
             result = timeout(longest, result) => result.map_err(late)?,
-            () = is_lost => Err(self.require_heartbeat().err().unwrap_or_else(|| self.unreachable("the connection was briefly lost"))),
+            () = is_lost => Err(self.require_heartbeat().err().unwrap_or_else(|| self.unreachable("the connection was lost during the request"))),
         }
     }
 

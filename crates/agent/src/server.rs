@@ -91,7 +91,7 @@ pub async fn serve(
     while timeout(RELOAD_EVERY, &mut serving).await.is_err() {
         match files.read().and_then(|contents| files.server(&contents)) {
             Ok(config) => drop(renew.send_replace(Arc::new(config))),
-            Err(error) => warn!("the agent keeps its current certificates: {error}"),
+            Err(error) => warn!("cannot reload the agent's certificates, so it keeps the current ones: {error}"),
         }
     }
     Ok(())

@@ -50,7 +50,11 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
         txn = txn.when(Compare::absent(key.clone())).put(key, instance.id.as_str().as_bytes().to_vec());
     }
     let outcome = world.store.txn(txn.then(records::put_status(&instance.id, &next))).await?;
-    if outcome.succeeded { Ok(()) } else { Err(Error::Conflict { what: "an address or the status".to_owned() }) }
+    if outcome.succeeded {
+        Ok(())
+    } else {
+        Err(Error::Conflict { what: "an address reservation or the instance's status".to_owned() })
+    }
 }
 
 /// Reserves a public address, which another instance may take first: then the next reconciliation tries again.

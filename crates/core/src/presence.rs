@@ -79,9 +79,7 @@ impl fmt::Display for Doubt {
         match self {
             Self::Unreadable { path, error } => write!(f, "{} cannot be read: {error}", path.display()),
             Self::Unobserved { since, error } => write!(f, "status checks have failed since {since:.0}: {error}"),
-            Self::Unconfirmed => {
-                f.write_str("the data was not found, but it counts as lost only after repeated checks")
-            }
+            Self::Unconfirmed => f.write_str("it was not found and is being checked again"),
         }
     }
 }

@@ -366,10 +366,10 @@ async fn pass_on(
                     debug!(instance = shared.instance, %peer, %address, "connection ended: {error}");
                 }
             }
-            () = place.lost(UNUSED) => debug!(instance = shared.instance, %peer, "was not used, and gives way"),
+            () = place.lost(UNUSED) => debug!(instance = shared.instance, %peer, "closing an unused client connection to free its slot"),
             () = candidate.closed.cancelled() => debug!(instance = shared.instance, %peer, %address, "drained"),
             () = outlived(revocations, &counted.answered, shared.options.drain) => {
-                debug!(instance = shared.instance, %peer, %address, "is from before a certificate was revoked");
+                debug!(instance = shared.instance, %peer, %address, "closing a connection that was opened before a certificate was revoked");
             }
             () = shared.closed.cancelled() => {}
         }

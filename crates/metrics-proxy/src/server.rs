@@ -64,7 +64,7 @@ async fn follow(
     loop {
         refresh.tick().await;
         if let Err(error) = reread() {
-            warn!("the metrics proxy keeps its current certificates: {error}");
+            warn!("cannot reload the metrics proxy's certificates, so it keeps the current ones: {error}");
         }
     }
 }

@@ -31,7 +31,7 @@ impl Drop for Job {
         let (shared, pod) = (Arc::clone(&self.0), self.1.clone());
         tokio::spawn(async move {
             if let Err(error) = shared.cluster.delete(&pod, true).await {
-                tracing::warn!("{error}; it will stop by itself within an hour");
+                tracing::warn!("{error}; this temporary pod will stop by itself within an hour");
             }
         });
     }

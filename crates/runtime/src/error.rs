@@ -87,7 +87,8 @@ pub enum Error {
     },
     /// An agent has heard from a later leader, or this control plane does not lead. Nothing was done.
     #[error(
-        "the agent accepts only leaders of epoch {newest} or later. If the metadata store was restored by hand, run \
+        "the agent refused the request: it accepts only a control plane leader of epoch (election number) {newest} or \
+         later. If the metadata store was restored by hand, run \
          `cetcd store migrate`, which starts a new epoch"
     )]
     Fenced {

@@ -29,9 +29,9 @@ structure! {
 structure! {
     /// The resource usage of one instance on one day, or a total. This structure is a cetcd extension.
     out EtcdUsage {
-        /// The day, in UTC. Empty in a total.
+        /// The day of the usage, in UTC. Empty in the response's `Total`, which sums all rows.
         "Date" date: String => example("2026-12-24");
-        /// ID of the instance. Empty in a total.
+        /// ID of the instance. Empty in the response's `Total`, which sums all rows.
         "InstanceId" instance_id: String => example("etcd-abcd1234");
         /// The most recent name of the instance.
         "InstanceName" instance_name: String => example("orders");

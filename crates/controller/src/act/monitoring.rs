@@ -29,7 +29,7 @@ pub(super) async fn start(world: &World, subject: &Subject<'_>) -> Result<()> {
     if let Some(before) = status.monitored_by.as_deref().filter(|before| Some(*before) != wanted)
         && attached(world, instance, before).await?
     {
-        return Err(Error::NotYetWatched { reason: format!("{before} is still scraping the instance") });
+        return Err(Error::NotYetWatched { reason: format!("Prometheus {before} is still scraping the instance") });
     }
     if let Some(id) = wanted {
         be_watched(world, instance, &status, id).await?;
@@ -56,7 +56,7 @@ async fn verify(world: &World, subject: &Subject<'_>) -> Result<()> {
 }
 
 async fn be_watched(world: &World, instance: &Instance, status: &Status, id: &str) -> Result<()> {
-    let soon = || Error::NotYetWatched { reason: format!("{id} is not scraping every member yet") };
+    let soon = || Error::NotYetWatched { reason: format!("Prometheus {id} is not scraping every member yet") };
     let seen = match seen(world, id).await? {
         Seen::Status(seen) => seen,
         Seen::Unseen => return Err(soon()),
@@ -77,7 +77,7 @@ pub(super) async fn let_go(world: &World, subject: &Subject<'_>) -> Result<()> {
     let all: BTreeSet<&str> = wanted_by(instance).into_iter().chain(status.monitored_by.as_deref()).collect();
     for id in all {
         if is_ours(world, id).await? && attached(world, instance, id).await? {
-            return Err(Error::NotYetWatched { reason: format!("{id} is still scraping the instance") });
+            return Err(Error::NotYetWatched { reason: format!("Prometheus {id} is still scraping the instance") });
         }
     }
     Ok(())

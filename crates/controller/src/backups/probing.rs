@@ -48,7 +48,7 @@ impl StorageProbe {
                 // The receiver may have timed out.
                 let _ = probed.send(());
                 if let Err(error) = self.backups.forget_unused_locations().await {
-                    tracing::warn!(%error, "cannot drop unused backup locations");
+                    tracing::warn!(%error, "cannot remove unused locations from the list of backup storage locations");
                 }
             }
             tokio::time::sleep(TICK).await;

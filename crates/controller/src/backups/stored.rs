@@ -376,8 +376,10 @@ impl Backups for StoredBackups {
     ) -> Result<RestoreTestReport, BackupError> {
         let place = self.place_of(snapshot).await?;
         let key = self.known_key(&snapshot.instance, &place).await?;
-        let missing =
-            || BackupError { reason: format!("there is no record of {}", snapshot.name), cause: Cause::Damaged };
+        let missing = || BackupError {
+            reason: format!("the metadata store has no record of the contents of snapshot {}", snapshot.name),
+            cause: Cause::Damaged,
+        };
         let version = snapshot.contents.as_ref().ok_or_else(missing)?.version.clone();
         let job = |plain: PathBuf, test| async move {
             let tested = software.test_restore(&plain, &test).await;

@@ -145,7 +145,7 @@ facts! {
         "cannot check whether the instance has backups, because the backup storage is not responding"
         / "备份存储无响应，无法确定实例是否有备份",
     NoControlPlaneLeads { since: Timestamp }
-        "no control plane has been the leader since {since}, so the status is out of date; start a `cetcd serve` that can lead"
+        "no control plane has been the leader since {since}, so the status is out of date; start a `cetcd serve` that is eligible to be the leader"
         / "自 {since} 起没有控制面担任 Leader，状态已过时；请启动一个可以担任 Leader 的 `cetcd serve`",
     NotObservedSince { since: Timestamp }
         "the controller has not observed the instance since {since}, so the status is out of date; if this lasts, check the log of `cetcd serve`"
@@ -194,7 +194,7 @@ facts! {
     RunsWithOtherSettings { ordinal: u32 }
         "member {ordinal} is running with outdated settings" / "成员 {ordinal} 的运行参数与期望不符",
     StartedByEarlierRelease { ordinals: Vec<u32> }
-        "an earlier cetcd release started {ordinals}" / "成员 {ordinals} 由旧版 cetcd 启动",
+        "the configuration of an earlier cetcd release is still in use on {ordinals}" / "成员 {ordinals} 仍在使用旧版 cetcd 的配置",
     StillRefreshing
         "some members still run with the configuration of an earlier cetcd release" / "仍有成员使用旧版 cetcd 的配置运行",
     RestartsNow "a rolling restart is in progress" / "正在滚动重启成员",
@@ -421,9 +421,9 @@ facts! {
         / "{path} 所在的文件系统 inode 即将耗尽，只能再创建 {files} 个文件",
     DiskHasLittleLeft { path: Folder, free: u64 as Mebibytes, size: u64 as Mebibytes }
         "the file system of {path} has less than {free} free out of {size}" / "{path} 所在的文件系统剩余不足 {free}，共 {size}",
-    PrometheusKnowsNoMembers "the server has no members to scrape yet" / "尚未获得要抓取的成员",
+    PrometheusKnowsNoMembers "Prometheus has not discovered any members to scrape yet" / "尚未获得要抓取的成员",
     PrometheusNotReady "the Prometheus instance is not set up yet" / "Prometheus 实例尚未配置完成",
-    PrometheusLacksJobs "the server's configuration does not include the instance's scrape jobs" / "其配置未包含该实例的抓取任务",
+    PrometheusLacksJobs "the Prometheus configuration does not include the instance's scrape jobs" / "Prometheus 的配置未包含该实例的抓取任务",
     MembersStillRestart "members that exit are still restarted" / "已退出的成员仍会被重新启动",
 }
 

@@ -122,7 +122,7 @@ impl Value for Doubt {
         match self {
             Self::Unreadable { path, error } => format!("无法读取 {}：{error}", path.display()),
             Self::Unobserved { since, error } => format!("自 {since:.0} 起无法获取状态：{error}"),
-            Self::Unconfirmed => "未找到数据，多次检查确认后才视为丢失".to_owned(),
+            Self::Unconfirmed => "未找到数据，正在再次检查".to_owned(),
         }
     }
 }

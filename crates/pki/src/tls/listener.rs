@@ -58,7 +58,7 @@ pub async fn serve<S, B>(
                             if let Some(service) = certificate.and_then(|certificate| service_of(certificate)) {
                                 talk(stream, service).await;
                             } else {
-                                debug!("a client is refused: there is nothing for its certificate");
+                                debug!("refused a client: its certificate is missing or grants no access");
                             }
                         }
                         drop(permit);
@@ -78,8 +78,8 @@ async fn handshake(stream: TcpStream, config: Arc<ServerConfig>) -> Option<TlsSt
     let _ = stream.set_nodelay(true);
     match timeout(HANDSHAKE, TlsAcceptor::from(config).accept(stream)).await {
         Ok(Ok(stream)) => return Some(stream),
-        Ok(Err(error)) => debug!("a client is refused: {error}"),
-        Err(_) => debug!("a client presents no certificate in time"),
+        Ok(Err(error)) => debug!("TLS handshake with a client failed: {error}"),
+        Err(_) => debug!("TLS handshake with a client timed out"),
     }
     None
 }

@@ -60,7 +60,8 @@ impl Cgroups {
             Err(reason) => return Limits { groups: Vec::new(), unlimited: Some(reason) },
         };
         let mut limits = Limits { groups: wanted.iter().map(|wanted| wanted.group.clone()).collect(), unlimited: None };
-        let done = remember(&limits).map_err(|error| format!("cannot record the control groups: {error}"));
+        let done = remember(&limits)
+            .map_err(|error| format!("cannot save the paths of the member's cgroups to disk: {error}"));
         limits.unlimited =
             done.and_then(|()| wanted.iter().try_for_each(|wanted| self.enforce(wanted, pid, weight(resources)))).err();
         limits

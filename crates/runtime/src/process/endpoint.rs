@@ -443,7 +443,7 @@ fn same(status: &RouteStatus, route: &Route) -> bool {
 fn unresponsive(status: Option<&RouteStatus>) -> Option<String> {
     status?;
     let text = "the endpoint process has not reported on the public address yet. If it was started by a release without \
-         public addresses, stop it once; it restarts automatically";
+         public address support, stop the process. cetcd restarts it automatically";
     Some(text.to_owned())
 }
 

@@ -108,7 +108,8 @@ impl Waiting {
             Self::Child(mut child) => how(child.wait().await),
             Self::Adopted(handle) => {
                 handle.wait_adopted().await;
-                "unknown: it was started by an earlier cetcd process".to_owned()
+                "unknown: the process was started before cetcd restarted, so its exit status is not available"
+                    .to_owned()
             }
         }
     }

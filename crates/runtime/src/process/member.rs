@@ -177,7 +177,7 @@ impl Member {
             write_atomically(&path, revision.to_string().as_bytes(), false)
         });
         if let Err(error) = noted.await {
-            warn!(member = self.name, %error, "cannot record the member's start options");
+            warn!(member = self.name, %error, "cannot save which configuration the member was started with; starting it anyway");
         }
     }
 
@@ -203,7 +203,7 @@ impl Member {
         });
         let limits = limited.await.unwrap_or_else(|error| Limits {
             groups: Vec::new(),
-            unlimited: Some(format!("cannot record the control groups: {error}")),
+            unlimited: Some(format!("cannot save the paths of the member's cgroups to disk: {error}")),
         });
         let mut known = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(reason) = limits.unlimited.as_ref().filter(|reason| known.unlimited.as_ref() != Some(*reason)) {

@@ -129,7 +129,7 @@ impl Supervised {
             info!(
                 process = self.name,
                 pid = marked.pid,
-                "adopted a running process that was found by its environment marker"
+                "found a process that cetcd started earlier and that is still running; supervising it again"
             );
             let quick_exits = self.lock().record.as_ref().map_or(0, Record::quick_exits);
             self.remember(Record::Running { identity, started_at: self.clock.now(), quick_exits });
@@ -200,7 +200,7 @@ impl Supervised {
                 _ = ended.wait_for(|ended| *ended) => return Ok(()),
                 () = done => {}
                 () = tokio::time::sleep(grace) => {
-                    warn!(process = self.name, pid = handle.identity.pid, "did not exit within {grace:?}; killing it");
+                    warn!(process = self.name, pid = handle.identity.pid, "the process did not exit within {grace:?}; killing it");
                 }
             }
         }
@@ -226,7 +226,7 @@ impl Supervised {
     pub fn forget(&self) {
         let mut state = self.lock();
         if let Err(error) = files::absent_is_fine(std::fs::remove_file(self.record_path())) {
-            warn!(process = self.name, "cannot remove its state in {}: {error}", self.dir.display());
+            warn!(process = self.name, "cannot remove the process's state file in {}: {error}", self.dir.display());
         }
         state.record = None;
     }
@@ -308,7 +308,7 @@ impl Supervised {
     /// A record that cannot be written is not a reason to fail: the marker finds the process as well.
     fn write(&self, record: &Record) {
         if let Err(error) = record.write(&self.record_path()) {
-            warn!(process = self.name, "cannot record its state in {}: {error}", self.dir.display());
+            warn!(process = self.name, "cannot write the process's state file in {}: {error}", self.dir.display());
         }
     }
 

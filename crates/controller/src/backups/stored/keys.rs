@@ -119,7 +119,7 @@ impl StoredBackups {
         let objects = place.objects.as_ref();
         // A very large bucket cannot be listed in full. That must not keep the recorded keys from being resealed.
         let listed = objects.list("").await.unwrap_or_else(|error| {
-            tracing::warn!(location = place.name, %error, "cannot look for the keys of backups that have no record");
+            tracing::warn!(location = place.name, %error, "cannot list the backup storage; re-encrypting only the backup keys that are in the metadata store");
             Vec::new()
         });
         let unrecorded = listed.iter().filter_map(|object| InstanceId::parse(object.name.strip_suffix("/key")?));

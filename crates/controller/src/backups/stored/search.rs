@@ -216,7 +216,9 @@ impl StoredBackups {
             match self.remove_from(&name, snapshot, &id, &known).await {
                 Ok(()) => {}
                 Err(error) if index == 0 => return Err(BackupError { reason: format!("{name}: {error}"), ..error }),
-                Err(error) => tracing::warn!(location = name, %error, "cannot remove a possible copy of a snapshot"),
+                Err(error) => {
+                    tracing::warn!(location = name, %error, "cannot delete the snapshot from another backup location; a copy may remain there")
+                }
             }
         }
         Ok(())
