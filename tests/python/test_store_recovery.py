@@ -111,7 +111,7 @@ def test_recovery_with_wrong_settings_fails_and_changes_nothing(storage):
         assert cause in storage.store(new, "recover", code=1, **settings)
         assert files(new) == {"master.key": key_of(old)}
     stranger = storage.host(os.urandom(32))
-    assert "opens none of them" in storage.store(stranger, "recover", code=1)
+    assert "decrypts none of them" in storage.store(stranger, "recover", code=1)
     assert list(files(stranger)) == ["master.key"] and storage.objects() == before
 
 
@@ -197,7 +197,7 @@ def test_after_a_rotation_only_the_new_key_reads_store_and_old_backups(storage, 
     server.stop()
 
     thief = storage.host(leaked)
-    assert "opens none of them" in storage.store(thief, "recover", code=1)
+    assert "decrypts none of them" in storage.store(thief, "recover", code=1)
     assert "no record" not in storage.store(thief, "recover", "--empty")
     assert instance in storage.store(storage.host(key_of(server)), "recover")
     for name in storage.copies():

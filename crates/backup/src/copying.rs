@@ -28,7 +28,7 @@ impl Copying {
     /// it has to wait for less of that later. Where `spend` says so, takes from `file` what all of them have, which
     /// reads as zeros from then on.
     pub fn follow(file: &Path, copies: Vec<PathBuf>, cut: u64, spend: bool) -> Result<Self> {
-        let failed = || Error::io(format!("track the copy progress of {}", file.display()));
+        let failed = || Error::io(format!("monitor the copying of the snapshot file {} for a restore", file.display()));
         let mut follower = Follower::new(file, copies, cut, spend).map_err(failed())?;
         let (ends, ended) = mpsc::channel();
         let follow = move || {

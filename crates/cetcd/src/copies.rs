@@ -135,7 +135,7 @@ impl Copies {
         *self.uploaded.lock().await = None;
         // Two loops, so that storage that hangs does not delay the local copy.
         tokio::join!(
-            repeat("the store could not be copied within the data directory", 50, || async {
+            repeat("the local backup copy of the store in the data directory could not be updated", 50, || async {
                 let began = Instant::now();
                 self.refresh_local(&mut *self.local.lock().await).await.map(|()| began.elapsed())
             }),
@@ -280,7 +280,7 @@ pub fn put_audit_logs(dir: &Path, logs: &[cetcd_recovery::audit::Downloaded]) ->
         }
         io::Result::Ok(())
     };
-    put().with_context(|| format!("cannot put the audit log into {}", dir.display()))
+    put().with_context(|| format!("cannot move the recovered audit log into {}", dir.display()))
 }
 
 /// Fingerprints the keys and revisions of all records.

@@ -102,7 +102,10 @@ impl LiveMembers for Live {
 #[async_trait]
 impl LiveClusters for Live {
     async fn log(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, String> {
-        let world = self.world.of(instance).ok_or("the instance's namespace is not in the `networks` setting")?;
+        let world = self.world.of(instance).ok_or(
+            "cannot read the member's log, because the instance's Kubernetes namespace is not in the `networks` \
+             setting",
+        )?;
         world.members.log(&instance.id, ordinal, range).await.map_err(|error| error.to_string())
     }
 

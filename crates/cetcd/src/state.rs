@@ -201,8 +201,9 @@ async fn require_no_earlier_store(dir: &Path, settings: &Settings) -> Result<()>
     for (copy, file) in fetched.files {
         ensure!(
             !recover::search(&[file], &keys).sources.iter().any(|source| source.is_used),
-            "the store is empty, but backup storage has its copy {} with instances. Nothing was changed, and clusters keep \
-             serving. Run `cetcd store recover` to bring it back. A new service needs another master key or `backup.url`",
+            "the store is empty, but backup storage has its copy {}, which contains instances. Nothing was changed, \
+             and clusters keep serving. Run `cetcd store recover` to restore that copy. To start a new service \
+             instead, use another master key or `backup.url`",
             copy.name
         );
     }

@@ -120,7 +120,8 @@ impl AuditLogs {
             let Some(part) = part.filter(|_| chunk.number.checked_mul(CHUNK) == Some(content.len() as u64)) else {
                 tracing::warn!(
                     object = chunk.name,
-                    "a part of the audit log is missing or damaged; its file ends there"
+                    "a part of the audit log is missing or damaged in backup storage; the log file is recovered only \
+                     up to that part"
                 );
                 break;
             };

@@ -39,7 +39,7 @@ impl Fenced {
                 Err(cetcd_backup::Error::Fenced(error.to_string()))
             }
             Err(error) => Err(cetcd_backup::Error::Unavailable {
-                doing: "be checked against the store".to_owned(),
+                doing: "be checked for a newer copy of the store".to_owned(),
                 reason: error.to_string(),
             }),
         }

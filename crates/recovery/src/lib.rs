@@ -45,7 +45,10 @@ pub enum Error {
     )]
     Superseded(String),
     /// Another replica made a copy at the same moment.
-    #[error("another control plane copied the store at the same time")]
+    #[error(
+        "cannot back up the service's metadata store, because another control plane was backing it up at the same \
+         time; this attempt will be retried"
+    )]
     Conflict,
     /// The storage failed.
     #[error(transparent)]

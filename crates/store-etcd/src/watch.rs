@@ -46,7 +46,9 @@ pub(crate) async fn open(cluster: Arc<Cluster>, prefix: &str, from: u64) -> Resu
 pub(crate) async fn between(cluster: &Arc<Cluster>, from: u64, until: u64) -> Result<Vec<Event>> {
     let (mut cursor, mut events) = (Cursor::new(Arc::clone(cluster), "", from.max(2)), Vec::new());
     while cursor.next <= until {
-        let late = |_| Error::Unwritable { reason: "etcd did not send its history".to_owned() };
+        let late = |_| Error::Unwritable {
+            reason: "timed out reading past revisions from the etcd cluster that contains the store".to_owned(),
+        };
         events.extend(timeout(HISTORY_WITHIN, cursor.advance()).await.map_err(late)??);
     }
     events.retain(|event| event.revision <= until);

@@ -12,7 +12,10 @@ pub type Result<T, E = Error> = std::result::Result<T, E>;
 #[non_exhaustive]
 pub enum Error {
     /// The watch asks for a revision that is no longer kept, or fell behind.
-    #[error("the history starts at revision {oldest}: read the range again and watch from its revision + 1")]
+    #[error(
+        "cannot watch the store, because revisions before {oldest} were compacted: read the range again and watch \
+         from its revision + 1"
+    )]
     Compacted {
         /// The lowest revision that can be watched from.
         oldest: u64,

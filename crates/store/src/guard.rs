@@ -125,7 +125,7 @@ impl Guarded {
         self.check_canary(self.0.store.get(CANARY).await?.as_ref())?;
         self.check_mark().await?;
         if self.0.trouble.send_if_modified(|trouble| trouble.take_if(|trouble| !trouble.is_lost).is_some()) {
-            tracing::info!("the store has its records again");
+            tracing::info!("the store passes its consistency checks again, so the service resumes using it");
         }
         Ok(())
     }
@@ -212,7 +212,9 @@ impl Guarded {
         let refused = async move { drop(trouble.wait_for(Option::is_some).await) };
         let mut next = tokio::select! {
             biased;
-            () = refused => return Err(Error::Unwritable { reason: "it is no longer the store that was opened".to_owned() }),
+            () = refused => return Err(Error::Unwritable {
+                reason: "its contents were lost or replaced while the service was running".to_owned(),
+            }),
             next = watch.next() => next,
         };
         let mut events = VecDeque::new();

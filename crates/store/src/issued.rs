@@ -48,6 +48,6 @@ pub fn forget(id: &InstanceId, serial: &str) -> Op {
 
 /// Reads and opens all of an instance, in no order that means anything.
 pub async fn all(store: &dyn Store, sealer: &Sealer, id: &InstanceId) -> Result<Vec<IssuedCertificate>> {
-    let open = |entry: &Entry| records::unseal(sealer, &entry.key, entry, "read the certificates issued for programs");
+    let open = |entry: &Entry| records::unseal(sealer, &entry.key, entry, "read the issued client certificates");
     store.range(&prefix(id)).await?.entries.iter().map(open).collect()
 }

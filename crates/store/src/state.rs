@@ -79,7 +79,11 @@ impl State {
             if is_key_of(store, &own).await? {
                 MasterKey::load_present(&own)?.save(&key)?;
             } else {
-                tracing::error!(key = %own.display(), "the master key is lost and has no copy; put it back before the service stops");
+                tracing::error!(
+                    key = %own.display(),
+                    "the master key file is missing or was replaced, and the data directory has no copy of it; \
+                     restore the file now, because the service cannot restart without it"
+                );
             }
         }
         store.copy_to(recover::kept_copy(dir)).await

@@ -128,7 +128,9 @@ async fn ask(
         // A page at a time is little; others get their turn.
         tokio::task::yield_now().await;
     }
-    let served = check.finish().map_err(|reason| Ended::Failed(format!("it serves an invalid database: {reason}")))?;
+    let served = check
+        .finish()
+        .map_err(|reason| Ended::Failed(format!("the restored member serves an invalid database: {reason}")))?;
     result.keys = served.total_keys;
     if test.compaction_pending {
         // The start went on with it: the history that it drops is not what it was.

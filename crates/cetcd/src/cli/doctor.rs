@@ -105,7 +105,7 @@ fn host() -> Result<Found> {
     let cores = std::thread::available_parallelism()?;
     let mib = kernel_line("/proc/meminfo", "MemAvailable:")?
         .first()
-        .context("the kernel reported no value")?
+        .context("cannot read the available memory from /proc/meminfo")?
         .parse::<u64>()?
         / 1024;
     Ok(Found::of(
@@ -134,8 +134,10 @@ fn clock(dir: &Path) -> Result<Found> {
 }
 
 fn limits(settings: &Settings) -> Result<Found> {
-    let hard =
-        kernel_line("/proc/self/limits", "Max open files")?.get(1).cloned().context("the kernel reported no value")?;
+    let hard = kernel_line("/proc/self/limits", "Max open files")?
+        .get(1)
+        .cloned()
+        .context("cannot read the open file limit from /proc/self/limits")?;
     // The endpoint has two descriptors for each client.
     let is_enough = hard.parse::<usize>().ok().is_none_or(|most| most / 2 >= settings.limits.connections_per_instance);
     let advice =
@@ -176,7 +178,7 @@ async fn store(dir: &Path) -> Result<Found> {
         return Ok(Found::Warning(format!("{} has no store yet; `cetcd serve` creates it", dir.display())));
     }
     state::open_present(dir).await?;
-    Ok(Found::Well("the store opens with its master key".to_owned()))
+    Ok(Found::Well("the store is readable, and the master key decrypts it".to_owned()))
 }
 
 async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {

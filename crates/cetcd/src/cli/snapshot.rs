@@ -171,7 +171,10 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
                 return print(format, &backup, &[], vec![vec![name.clone()]]);
             }
             "failed" => bail!("the snapshot failed: {message}"),
-            "missing" => bail!("{name} was taken and is already missing: {}", text(&backup["StorageMsg"])),
+            "missing" => bail!(
+                "snapshot {name} was taken, but is now missing from backup storage: {}",
+                text(&backup["StorageMsg"])
+            ),
             _ => {}
         }
         if began.elapsed() > Duration::from_secs(create.timeout) {

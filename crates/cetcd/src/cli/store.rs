@@ -127,7 +127,7 @@ async fn migrate(dir: &Path, to: Option<settings::Store>) -> Result<()> {
     };
     shared::remember(&dir.path, to.as_ref())?;
     from.close().await?;
-    inform!("Moved {count} records. The former store can no longer be served. Next: cetcd serve");
+    inform!("Moved {count} records. The service will no longer start on the old store. Next: cetcd serve");
     if to.is_some() {
         inform!("Other control planes need the same --store and a copy of {}.", dir.path.join(KEY_FILE).display());
     }

@@ -40,8 +40,8 @@ pub(super) async fn may_lead(base: &Base) -> Result<bool> {
     if !may_lead {
         tracing::warn!(
             "the members run from another data directory, so this control plane serves the API but never becomes the \
-             leader. Any control plane can lead with `runtime.agent`, or if all networks are on Kubernetes. If that \
-             directory is lost, delete the key {} in etcd",
+             leader. If that directory is lost, delete the key {} in etcd. To let any control plane become the \
+             leader, set `runtime.agent` or put all networks on Kubernetes",
             shared::HOST
         );
     }

@@ -32,7 +32,11 @@ pub(crate) fn read(database: &Path) -> Result<Option<Reached>> {
     let path = path_of(database);
     match std::fs::read(&path) {
         Ok(text) => Ok(parse(&text).or_else(|| {
-            tracing::warn!(path = %path.display(), "the store's revision marker is unreadable; rewriting it");
+            tracing::warn!(
+                path = %path.display(),
+                "the file that records the store's latest revision is damaged, so the store cannot be checked for \
+                 lost writes this time; the file will be rewritten"
+            );
             None
         })),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
@@ -79,7 +83,12 @@ impl Mark {
 }
 
 fn unwritten(path: &Path, error: &io::Error) {
-    tracing::warn!(path = %path.display(), %error, "cannot write the store's revision marker, so lost changes would go undetected");
+    tracing::warn!(
+        path = %path.display(),
+        %error,
+        "cannot write the file that records the store's latest revision; if the store loses recent writes, the next \
+         start will not detect the loss"
+    );
 }
 
 #[cfg(test)]

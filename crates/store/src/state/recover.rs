@@ -132,7 +132,7 @@ fn examine(path: &Path, sealers: &[(&PathBuf, Sealer)]) -> Result<Option<Source>
             return describe(&peek, path, key).map(Some).map_err(with_causes);
         }
     }
-    Err("none of the available master keys opens it".to_owned())
+    Err("none of the available master keys can decrypt it".to_owned())
 }
 
 fn describe(peek: &Peek, path: &Path, key: &Path) -> Result<Source> {
@@ -244,7 +244,12 @@ pub async fn doubt_creations(store: &dyn Store) -> Result<()> {
         let status = match store.get(&records::status_key(&id)).await?.as_ref().map(records::decode::<Status>) {
             Some(Ok(record)) => record.value,
             Some(Err(error)) => {
-                tracing::warn!(instance = %id, error = error.with_causes(), "its status in the copy cannot be read");
+                tracing::warn!(
+                    instance = %id,
+                    error = error.with_causes(),
+                    "cannot read an instance's status in the recovered store; recovery continues with the other \
+                     instances"
+                );
                 continue;
             }
             None => Status::default(),

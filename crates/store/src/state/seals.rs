@@ -60,7 +60,8 @@ pub async fn seal(store: &dyn Store, sealer: &Sealer) -> Result<()> {
         Err(error) if error.is_refusal_of_changes() => {
             tracing::warn!(
                 error = error.with_causes(),
-                "cannot write the store's master key check value, because the store is not writable"
+                "the store is not writable, so the record used to detect a wrong master key was not saved; the next \
+                 start will retry"
             );
             Ok(())
         }

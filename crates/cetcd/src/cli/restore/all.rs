@@ -267,7 +267,10 @@ impl Target {
         let began = Instant::now();
         loop {
             let all = tasks(&self.client, &self.id)?;
-            let now = all.iter().find(|one| one["TaskID"] == task["TaskID"]).context("the restore task is gone")?;
+            let now = all
+                .iter()
+                .find(|one| one["TaskID"] == task["TaskID"])
+                .context("the service no longer lists the restore task, so its result is unknown")?;
             if now["LifeState"] == "failed" {
                 return Ok(Some(format!("the restore failed. {}", trouble(&self.client, now)?)));
             }

@@ -108,8 +108,8 @@ pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
     }
     let etcd = shared::remembered(&dir.path)?;
     if let Some(etcd) = etcd.as_ref().filter(|_| options.files.is_empty()) {
-        let unknown = "cannot tell whether the store is lost, so nothing was changed. If it is, name a copy, or recover in a \
-                       new --data-dir";
+        let unknown = "cannot tell whether the store is lost, so nothing was changed. If it is lost, restore a copy \
+                       with `cetcd store restore FILE`, or recover in a new --data-dir";
         cetcd_store::Store::revision(&shared::connect(etcd).await?).await.context(unknown)?;
     }
     // Beside a store in etcd, the database in the data directory is what a migration left.
@@ -146,10 +146,11 @@ pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
         Some((copy, _)) => format!("{} of {}", copy.name, copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC")),
         None => source.store.display().to_string(),
     };
-    inform!("Recovering from {}, the newest copy that opens.", name(source));
+    inform!("Recovering from {}, the newest copy of the store that can be decrypted.", name(source));
     for other in sources.iter().filter(|other| other.identity != source.identity && other.is_used) {
         inform!(
-            "warning: the key also opens {}, a copy of another store; `cetcd store restore FILE` takes that one",
+            "warning: the master key also decrypts {}, a copy of another store. To restore that copy instead, run \
+             `cetcd store restore FILE`",
             name(other)
         );
     }
@@ -230,8 +231,8 @@ impl Recovery {
         .await?;
         state.close().await?;
         inform!(
-            "The store continues as it is. Changes that it has lost stay lost: check `cetcd key list` and `cetcd access user list` for \
-             credentials that were deleted or disabled since."
+            "Kept the current store. Its lost changes were not recovered, so deleted or disabled credentials may \
+             work again. Check `cetcd key list` and `cetcd access user list`."
         );
         report(&self.dir, Some(self.storage.as_ref())).await
     }
@@ -250,8 +251,8 @@ impl Recovery {
         if !is_wanted {
             ensure!(
                 listed.is_empty(),
-                "{location} has {} copies of a store, but {} opens none of them. If the master key was rotated, name the \
-                 newest one with --key KEYFILE. {next}",
+                "{location} has {} copies of a store, but the master key {} decrypts none of them. If the master key \
+                 was rotated, pass the newest key with --key KEYFILE. {next}",
                 listed.len(),
                 key.display()
             );

@@ -43,7 +43,8 @@ pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>) -> Res
         say!("{}  {}", instance.id, instance.spec.name)?;
         if status.may_have_formed && !instance.spec.deleting {
             inform!(
-                "  It was being created when the copy was made. The creation continues unless clients have used it."
+                "  This instance was being created when the store was copied. Its creation will continue, unless \
+                 clients have already used the cluster."
             );
         }
         let differs = instance.spec.kubernetes.is_none() && found != recorded;
@@ -52,8 +53,9 @@ pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>) -> Res
             inform!("  Its members have no data on this host.");
         } else if differs {
             inform!(
-                "  Its members changed after the copy was made: the store has {recorded:?}, and {}/runtime/members/{} has \
-                 {found:?}. None is removed because of that. See: cetcd get {1}",
+                "  Its members changed after the copy was made: the store has {recorded:?}, and \
+                 {}/runtime/members/{} has {found:?}. No member is removed because of this difference. See: cetcd \
+                 get {1}",
                 dir.display(),
                 instance.id
             );
@@ -72,11 +74,14 @@ pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>) -> Res
             Ok(with_backups) => {
                 for id in with_backups.iter().filter(|id| !known.contains(id)) {
                     if store.range(&records::snapshots_prefix(id)).await?.entries.is_empty() {
-                        inform!("{id} has backups but no record. To register them: cetcd snapshot adopt {id}");
+                        inform!(
+                            "{id} has backups, but the store has no record of them. To register them: \
+                             cetcd snapshot adopt {id}"
+                        );
                     }
                 }
             }
-            Err(error) => inform!("warning: cannot look for backups that have no record: {error:#}"),
+            Err(error) => inform!("warning: cannot check backup storage for unregistered backups: {error:#}"),
         }
     }
     state.close().await?;

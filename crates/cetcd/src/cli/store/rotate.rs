@@ -73,8 +73,8 @@ pub(super) async fn run(global: &Global, options: RotateKey) -> Result<()> {
     if let Some(new) = &new {
         ensure!(
             has_canary_of(state.store.as_ref(), &Sealer::new(new)).await?,
-            "the interrupted rotation is finished, but it had another new key, which is in {}. Run this command again to switch \
-             to --new-key",
+            "the interrupted rotation is finished, but it switched to the key in {}, not the one in --new-key. Run \
+             this command again to switch to --new-key",
             key.display()
         );
     }
@@ -117,8 +117,8 @@ async fn reseal_storage(dir: &Path, settings: &Settings) -> Result<()> {
     let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
     for failure in storage::backups(settings, dir, &state.store, &state.sealer, admin)?.reseal_keys(&old).await? {
         inform!(
-            "warning: cannot reseal the backup keys in {failure}. The service can still read those backups, and so can the \
-             old master key."
+            "warning: cannot re-encrypt the backup keys in {failure}. The service can still read those backups, but \
+             the old master key also still decrypts them."
         );
     }
     copies.stored().delete_older().await?;
