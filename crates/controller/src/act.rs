@@ -316,6 +316,7 @@ async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
     monitoring::let_go(world, subject).await?;
     world.admin.forget(id);
     world.members.forget(id).await?;
+    restore::release_replaced(world, subject).await?;
     let (kept, left) = forget_snapshots(world, &subject.instance.value).await?;
     restore::leave_outline(world, &subject.instance.value).await?;
     let mut txn = subject

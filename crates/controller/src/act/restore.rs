@@ -59,6 +59,23 @@ pub(super) async fn release(
     Ok(txn.when(Compare::mod_revision(key, revision)).then(records::put_snapshot(&snapshot)))
 }
 
+/// Releases the snapshot of a restore that had begun when another restore replaced it.
+pub(super) async fn release_replaced(world: &World, subject: &Subject<'_>) -> Result<()> {
+    let wanted = subject.instance.value.spec.restore.as_ref().map(|restore| &restore.id);
+    let replaced = subject.status.value.restore.under_way().filter(|begun| Some(&begun.id) != wanted);
+    let Some(Restoring { id, snapshot: Some(held), .. }) = replaced else { return Ok(()) };
+    let key = records::snapshot_key(&held.instance, &held.name);
+    let Some(Record { value: mut snapshot, revision }) = records::get::<Snapshot>(world.store.as_ref(), &key).await?
+    else {
+        return Ok(());
+    };
+    if snapshot.held_for.remove(id).is_none() {
+        return Ok(());
+    }
+    let txn = Txn::new().when(Compare::mod_revision(key, revision)).then(records::put_snapshot(&snapshot));
+    settled(world.store.txn(txn).await?.succeeded, "a snapshot")
+}
+
 /// Records the name and settings of an instance that is being deleted in the snapshots that outlive it.
 pub(super) async fn leave_outline(world: &World, instance: &Instance) -> Result<()> {
     let outline = Some(Box::new(Outline::of(&instance.spec)));
@@ -136,6 +153,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     if let Some(begun) = subject.status.value.begun(restore) {
         return begin_again(world, subject, begun).await;
     }
+    release_replaced(world, subject).await?;
     let is_there = |known: &Snapshot| known.state == SnapshotState::Done && !known.deleting;
     let known = recorded(world, restore).await?.filter(|known| is_there(&known.value));
     let Some(Record { value: mut snapshot, revision }) = known else {
