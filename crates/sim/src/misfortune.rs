@@ -16,6 +16,13 @@ impl Sim {
         self.state().advance(hours * 3_600_000);
     }
 
+    /// A person gives root a password and turns authentication on, with `etcdctl`.
+    pub fn turn_auth_on(&self, instance: &InstanceId, password: &str) {
+        if let Some(cluster) = self.state().host.clusters.get_mut(instance) {
+            (cluster.auth, cluster.root_password) = (true, Some(password.to_owned()));
+        }
+    }
+
     /// The machine's clock is set, forward or back. Time goes on as before.
     pub fn set_clock(&self, hours: i64) {
         let mut state = self.state();

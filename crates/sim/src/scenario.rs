@@ -76,6 +76,10 @@ const MOST_STEPS: u64 = 200_000;
 /// for operations.
 const RESTORES_IN: u64 = 10;
 
+/// Users wait while this many requests are open. The handlers serve one instance's changes in turn, so more would only
+/// queue up and take the controller's share of the steps.
+const MOST_CALLS: usize = 3;
+
 /// New instances are made of snapshots up to this number.
 const MOST_INSTANCES: usize = 5;
 
@@ -283,13 +287,14 @@ impl Scenario {
             if self.sim.state().rng.chance(10) {
                 self.sim.copy_store();
             }
-            if self.sim.state().rng.chance(20) {
+            let has_room = self.schedule.open_calls() < MOST_CALLS;
+            if has_room && self.sim.state().rng.chance(20) {
                 self.change();
             }
             if self.sim.state().rng.chance(2) {
                 self.cancel();
             }
-            if self.restores && self.sim.state().rng.chance(80) {
+            if has_room && self.restores && self.sim.state().rng.chance(80) {
                 self.begin_backups();
             }
             self.schedule.step();

@@ -126,6 +126,11 @@ impl Schedule {
         self.crashes
     }
 
+    /// The number of requests that have not finished.
+    pub fn open_calls(&self) -> usize {
+        self.calls.len()
+    }
+
     /// Begins a request. It dies with the control plane, as a connection does.
     pub fn call<F: Future<Output = ()> + Send + 'static>(&mut self, make: impl FnOnce(Client) -> F) {
         let client = self.client.get_or_insert_with(|| self.sim.client());

@@ -73,8 +73,6 @@ struct Host {
     disk: Disk,
     /// Earlier states of the disk, the oldest first.
     snapshots: Vec<MemoryStore>,
-    /// The incarnation in the storage that a person last told this host to take over from.
-    replaces: Option<String>,
     /// What the data directory remembers.
     mark: Arc<Mutex<Option<Reached>>>,
     /// The history that the service has read or acknowledged since it has had this data directory.
@@ -91,7 +89,6 @@ struct Service {
     seen: Arc<Mutex<String>>,
     bucket: Bucket,
     host: usize,
-    replaces: Option<String>,
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
@@ -123,7 +120,7 @@ pub fn run(seed: u64, without: Without, counts: &mut Counts) -> Result<(), Strin
     let (mut rng, bucket) = (Rng::new(seed), Bucket::new(seed, without == Without::Listing));
     let first = MemoryStore::default();
     block_on(state::seal(&first, &sealer())).map_err(|error| error.to_string())?;
-    let mut hosts = vec![Host::new(first, None)];
+    let mut hosts = vec![Host::new(first)];
     for step in 1..=STEPS {
         let now = Timestamp::from_second(step * 60).unwrap_or_default();
         bucket.set_time(now);
@@ -131,9 +128,11 @@ pub fn run(seed: u64, without: Without, counts: &mut Counts) -> Result<(), Strin
         let (is_room, host) = (hosts.len() < MOST_HOSTS, &mut hosts[number]);
         match rng.below(1000) {
             0..3 if is_room => {
-                let recovered = block_on(recovered(&bucket.view(number), now));
-                counts.recoveries += u64::from(recovered.is_some());
-                hosts.extend(recovered.map(|store| Host::new(store, bucket.incarnation())));
+                if let Some(store) = block_on(recovered(&bucket.view(number), now)) {
+                    counts.recoveries += 1;
+                    bucket.note_takeover(hosts.len());
+                    hosts.push(Host::new(store));
+                }
             }
             3..5 => {
                 counts.wipes += 1;
@@ -176,10 +175,9 @@ async fn recovered(storage: &View, now: Timestamp) -> Option<MemoryStore> {
 }
 
 impl Host {
-    fn new(store: MemoryStore, replaces: Option<String>) -> Self {
+    fn new(store: MemoryStore) -> Self {
         Self {
             disk: Disk::new(store),
-            replaces,
             snapshots: Vec::new(),
             mark: Arc::default(),
             seen: Arc::default(),
@@ -218,7 +216,8 @@ impl Host {
             recover::keep_current(&self.disk, newest.unwrap_or_default().incarnation, now).await.ok()
         };
         if block_on(accept).is_some() {
-            (self.seen, self.replaces) = (Arc::default(), bucket.incarnation());
+            bucket.note_takeover(number);
+            self.seen = Arc::default();
             self.snapshots.clear();
         }
     }
@@ -235,15 +234,7 @@ impl Host {
             return None;
         }
         let backups = if without == Without::Fence { storage } else { fence::around(&copies, storage) };
-        Some(Service {
-            store,
-            copies,
-            backups,
-            seen: Arc::clone(&self.seen),
-            bucket: bucket.clone(),
-            host: number,
-            replaces: self.replaces.clone(),
-        })
+        Some(Service { store, copies, backups, seen: Arc::clone(&self.seen), bucket: bucket.clone(), host: number })
     }
 
     /// Starts a task, or runs one for a few requests.
@@ -267,9 +258,8 @@ impl Host {
 }
 
 impl Service {
-    /// Whether another host owns the storage, and no person has told this one to take over from it.
     fn is_superseded(&self) -> bool {
-        self.bucket.owner().is_some_and(|owner| owner != self.host) && self.bucket.incarnation() > self.replaces
+        self.bucket.is_superseded(self.host)
     }
 
     async fn change(self, step: i64) -> Option<()> {

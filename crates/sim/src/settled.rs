@@ -128,11 +128,15 @@ impl State {
             return Some("has no task of its creation".to_owned());
         }
         // A storm can keep a member from serving with a new version, or a snapshot from being stored, until that is
-        // abandoned. People cancel, and they remove what is to be restored.
+        // abandoned. People cancel a task or replace one that is stuck, and they remove what is to be restored.
         let may_fail = |task: &Task| {
             let mut facts = task.steps.iter().flat_map(|step| step.failure.facts());
+            let is_replaced = |fact: &Fact| {
+                matches!(fact, Fact::OvertakenByPassword | Fact::OvertakenByRestore | Fact::OvertakenByAnotherRestore)
+            };
             match task.kind {
                 TaskKind::UpgradeInstance | TaskKind::CreateSnapshot => true,
+                _ if facts.clone().any(is_replaced) => true,
                 TaskKind::RestoreRemoteSnapshot => facts.any(|fact| matches!(fact, Fact::RestoreRefused { .. })),
                 _ => facts.any(|fact| *fact == Fact::Cancelled),
             }

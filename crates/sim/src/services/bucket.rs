@@ -28,6 +28,8 @@ struct State {
     failures: u64,
     hides_copies: bool,
     newest: Option<Newest>,
+    /// When each host was last told to take over.
+    takeovers: BTreeMap<usize, Timestamp>,
     copies: u64,
     deletions: u64,
     wrong: Vec<String>,
@@ -36,7 +38,8 @@ struct State {
 /// The newest copy of the store.
 struct Newest {
     name: String,
-    host: usize,
+    /// When the host that wrote it was told to take over.
+    takeover: Option<Timestamp>,
     history: Vec<u8>,
 }
 
@@ -53,6 +56,7 @@ impl Bucket {
             failures: 0,
             hides_copies,
             newest: None,
+            takeovers: BTreeMap::new(),
             copies: 0,
             deletions: 0,
             wrong: Vec::new(),
@@ -75,14 +79,17 @@ impl Bucket {
         lock(&self.0).wrong.push(wrong);
     }
 
-    /// The host that wrote the newest copy of the store.
-    pub fn owner(&self) -> Option<usize> {
-        lock(&self.0).newest.as_ref().map(|newest| newest.host)
+    /// Records that a person told `host` to take over.
+    pub fn note_takeover(&self, host: usize) {
+        let mut state = lock(&self.0);
+        let now = state.now;
+        state.takeovers.insert(host, now);
     }
 
-    /// The incarnation of that copy.
-    pub fn incarnation(&self) -> Option<String> {
-        lock(&self.0).newest.as_ref().and_then(|newest| incarnation(&newest.name))
+    /// Whether the newest copy is from a host that was told to take over later than `host`. The latest decision wins.
+    pub fn is_superseded(&self, host: usize) -> bool {
+        let state = lock(&self.0);
+        state.newest.as_ref().is_some_and(|newest| newest.takeover > state.takeovers.get(&host).copied())
     }
 
     /// The violations, the number of copies, and the number of deleted backups.
@@ -126,7 +133,8 @@ impl State {
                 self.wrong.push(format!("{name} is the newest copy of the store, and has an older state"));
             }
             if self.newest.as_ref().is_none_or(|newest| newest.name <= name) {
-                self.newest = Some(Newest { name: name.clone(), host, history });
+                self.newest =
+                    Some(Newest { name: name.clone(), takeover: self.takeovers.get(&host).copied(), history });
             }
         }
         self.objects.insert(name, (content, self.now));

@@ -38,7 +38,8 @@ fn changed_peer_urls_are_put_back_and_no_member_is_stopped_started_or_removed() 
         (5, Edit::AllUrlsReplaced),
     ] {
         let lines = edited(size, edit);
-        let touched = |line: &&String| ["stop ", "start ", "remove ", "set "].iter().any(|word| line.contains(word));
+        let touched =
+            |line: &&String| [" stop ", " start ", " remove ", " set "].iter().any(|word| line.contains(word));
         assert_eq!(lines.iter().find(touched), None, "{edit:?} of {size}");
     }
 }

@@ -2,6 +2,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod by_hand;
+mod cancelled_password;
 mod clocks;
 mod executor_kit;
 mod one_broken_member;

@@ -14,15 +14,10 @@ fn nothing_goes_wrong_in_a_thousand_scenarios() {
             assert_eq!(all.scenarios, 1000);
             // What is explored must not shrink unnoticed.
             assert!(all.created > 1250 && all.changed > 500 && all.crashes > 2500, "{all:?}");
+            assert!(all.restored > 50, "{all:?}");
         }
         Err(failure) => panic!("{failure}"),
     }
-}
-
-#[test]
-fn the_password_of_a_cancelled_task_still_lets_the_next_control_plane_in() {
-    let trace = scenario::run(66605, Options { trace: true, ..Options::default() }).unwrap().trace.join("\n");
-    assert!(trace.contains("is turned on by hand") && trace.contains("is cancelled"), "the seed is another story now");
 }
 
 #[test]
