@@ -118,7 +118,7 @@ def test_a_store_moves_to_etcd_and_is_lost_there_and_recovered_and_moves_back(ow
         cetcd(server, "store", "migrate", "--store", url_of(store))
         other = Server({"CETCD_STORE_URL": url_of(store), "CETCD_STORE_MASTER_KEY": str(server.data_dir / "master.key")}).start()
         try:
-            assert described(Sdk(other), instance) and "never becomes the leader" in other.log_tail(), "the members are not its own"
+            assert described(Sdk(other), instance) and "cannot become the control plane leader" in other.log_tail(), "the members are not its own"
         finally:
             other.stop()
             other.end()

@@ -1299,10 +1299,12 @@ export interface RotateEtcdCredentialsResponse {
 
 export interface ScanEtcdBackupsRequest {
   InstanceId: string
+  ListOnly?: boolean | null
   DryRun?: boolean | null
 }
 
 export interface ScanEtcdBackupsResponse {
+  Newest?: string | null
   Registered: string[]
   Unreadable: string[]
   RequestId: string

@@ -69,7 +69,8 @@ action! {
             /// `revoked`, or `revoking` if some members still accept the certificate. Call DescribeEtcdCertificates to
             /// see when revocation is complete.
             "State" state: String => example("revoked");
-            /// Time by which the endpoint will have closed all earlier connections. Null while the state is `revoking`.
+            /// Time by which the endpoint will have closed all connections that were opened before the revocation.
+            /// Null until members refuse the certificate.
             "ConnectionsEndBy" connections_end_by: Option<String> => example("2026-12-23T10:54:22Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","SerialNumber":"4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12"}"#,

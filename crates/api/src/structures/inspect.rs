@@ -35,7 +35,8 @@ structure! {
 }
 
 structure! {
-    /// A step of any task. The published API has steps only for instance creation. This structure is a cetcd extension.
+    /// A step of any task. Tencent Cloud's API has steps only for instance creation.
+    /// This structure is a cetcd extension.
     out EtcdTaskStep {
         /// Name of the step, such as resize_etcd.
         "Step" step: String => example("resize_etcd");

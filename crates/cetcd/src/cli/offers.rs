@@ -32,7 +32,7 @@ enum Bundle {
         file: PathBuf,
         /// Versions to include. Missing ones are downloaded [default: all installed versions]
         versions: Vec<EtcdVersion>,
-        /// Extra file to include, such as the cetcd package or Prometheus (repeatable)
+        /// Extra file to add to the offline bundle, such as the cetcd package or Prometheus (repeatable)
         #[arg(long, value_name = "FILE")]
         with: Vec<PathBuf>,
     },

@@ -154,7 +154,7 @@ pub fn print_health(health: &Value, members: &Value) -> Result<bool> {
 fn last_backup(backups: &Value) -> String {
     let done = backups["Backups"].as_array().into_iter().flatten().filter(|backup| backup["State"] == "done");
     let Some(last) = done.max_by_key(|backup| text(&backup["RequestedAt"])) else {
-        return "No backup yet.".to_owned();
+        return "No usable backup yet.".to_owned();
     };
     let verification = match last["ProofState"].as_str() {
         Some("passed") => "it passed its restore test",

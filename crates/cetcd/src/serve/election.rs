@@ -39,9 +39,9 @@ pub(super) async fn may_lead(base: &Base) -> Result<bool> {
     let may_lead = !has_own_members(&base.settings, &base.view) || shared::is_host(&base.store, &base.dir).await?;
     if !may_lead {
         tracing::warn!(
-            "the members run from another data directory, so this control plane serves the API but never becomes the \
-             leader. If that directory is lost, delete the key {} in etcd. To let any control plane become the \
-             leader, set `runtime.agent` or put all networks on Kubernetes",
+            "this replica serves the API but cannot become the control plane leader, because the etcd members are \
+             processes of another replica. If the data directory of that replica is lost, delete the key {} in the \
+             store. To let any replica lead, set `runtime.agent` or run all instances on Kubernetes",
             shared::HOST
         );
     }

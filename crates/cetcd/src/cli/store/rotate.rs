@@ -84,7 +84,7 @@ pub(super) async fn run(global: &Global, options: RotateKey) -> Result<()> {
         inform!("Start every other control plane with the new key in --master-key.");
     }
     inform!(
-        "The old key is kept in {}, for copies that `cetcd store backup` wrote.\n{AFTER_A_LEAK}",
+        "The old key is kept in {}. You need it to restore files that `cetcd store backup` wrote earlier.\n{AFTER_A_LEAK}",
         retired.display()
     );
     state.close().await
