@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, test } from 'vitest'
-import { translate, translateWord, type Language, type Translate } from '../src/i18n'
+import { type Language, type Translate, translate, translateWord } from '../src/i18n'
 import { capitalized, isUnobserved, problemTitle, reasonLines } from '../src/pages/health'
 
 const translator = (language: Language) =>
@@ -23,8 +23,12 @@ test('a condition from a newer server still gets a title', () =>
   expect(problemTitle(en, 'Unheard')).toBe('The Unheard check failed'))
 
 test('a reason has one sentence per line and does not repeat its title', () => {
-  expect(reasonLines('etcd v3.5.9 exited. Quorum requires 2 members')).toBe('etcd v3.5.9 exited.\nQuorum requires 2 members')
-  expect(reasonLines('1 of 3 members is down. Member 1 is not running', '1 of 3 members is down')).toBe('Member 1 is not running')
+  expect(reasonLines('etcd v3.5.9 exited. Quorum requires 2 members')).toBe(
+    'etcd v3.5.9 exited.\nQuorum requires 2 members',
+  )
+  expect(reasonLines('1 of 3 members is down. Member 1 is not running', '1 of 3 members is down')).toBe(
+    'Member 1 is not running',
+  )
   expect(reasonLines('无法写入。成员 1 未运行')).toBe('无法写入。\n成员 1 未运行')
   expect(reasonLines('')).toBe('')
 })
@@ -43,7 +47,10 @@ describe('labels match the Rust sources', () => {
   }
 
   test('for conditions', () => {
-    for (const [kind, english, chinese] of found('core/src/condition/kind.rs', /^ {4}(\w+) \{\n.*\n +trouble: "(.*)" \/ "(.*)",/gm)) {
+    for (const [kind, english, chinese] of found(
+      'core/src/condition/kind.rs',
+      /^ {4}(\w+) \{\n.*\n +trouble: "(.*)" \/ "(.*)",/gm,
+    )) {
       expect([problemTitle(en, kind), problemTitle(zh, kind)]).toEqual([capitalized(english), chinese])
       expect(zh.word('condition', kind)).not.toBe(kind)
     }

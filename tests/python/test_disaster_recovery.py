@@ -27,7 +27,7 @@ PASSWORD = "correct-horse"
 def blocks(heading, language):
     """The fenced blocks in one section of the guide."""
     (section,) = (part for part in GUIDE.read_text().split("\n## ") if part.startswith(f"{heading}\n"))
-    return re.findall(rf"^```{language}\n(.*?)^```$", section, re.M | re.S)
+    return re.findall(rf"^```{language}\n(.*?)^```$", section, re.MULTILINE | re.DOTALL)
 
 
 class Operator:
@@ -51,14 +51,27 @@ class Operator:
             return server.start() if verb[1] != "stop" else None
         line = re.sub(r"^sudo (-u cetcd )?", "", line)
         for example, own in {
-            "/var/lib/cetcd": server.data_dir, "/etc/cetcd": server.home, "/mnt/safe": server.home / "safe", "127.0.0.1:8379": server.host,
-            "root:cetcd": f"{os.getuid()}:{os.getgid()}", "-o cetcd": f"-o {os.getuid()}", "-g cetcd": f"-g {os.getgid()}",
+            "/var/lib/cetcd": server.data_dir,
+            "/etc/cetcd": server.home,
+            "/mnt/safe": server.home / "safe",
+            "127.0.0.1:8379": server.host,
+            "root:cetcd": f"{os.getuid()}:{os.getgid()}",
+            "-o cetcd": f"-o {os.getuid()}",
+            "-g cetcd": f"-g {os.getgid()}",
         }.items():
             line = line.replace(example, str(own))
         line = re.sub(r"^cetcd ", f"{BINARY} ", line)
         environment = environment_of(server, AWS_EC2_METADATA_DISABLED="true", CETCD_MONITOR_LOW_DISK_MIB="256")
-        done = subprocess.run(["bash", "-c", line], capture_output=True, text=True, stdin=subprocess.DEVNULL, timeout=300, check=False,
-                              cwd=server.home, env=environment)
+        done = subprocess.run(
+            ["bash", "-c", line],
+            capture_output=True,
+            text=True,
+            stdin=subprocess.DEVNULL,
+            timeout=300,
+            check=False,
+            cwd=server.home,
+            env=environment,
+        )
         assert done.returncode == 0, f"{line}: {done.returncode}\n{done.stdout}{done.stderr}\n{server.log_tail(30)}"
         return done.stdout
 
@@ -103,7 +116,7 @@ def test_the_guide_brings_back_a_host_from_its_bucket_and_key(server, minio, ver
     (settings,) = blocks("Prepare", "toml")
     settings = re.sub(r's3://[^"]+', minio.url(), settings).replace("ACCESS_KEY", ACCESS_KEY).replace("SECRET_KEY", minio.secret)
     server.config.write_text(f"{server.config.read_text()}\n{settings}")
-    assert re.search(r"^backups +ok ", operator.follow("Prepare")["sudo cetcd doctor"], re.M)
+    assert re.search(r"^backups +ok ", operator.follow("Prepare")["sudo cetcd doctor"], re.MULTILINE)
     cetcd(server, "auth", "enable", "payments", CETCD_ROOT_PASSWORD=PASSWORD)
     keys = server.credentials()
 
@@ -165,8 +178,14 @@ def test_the_guide_brings_back_a_host_from_its_bucket_and_key(server, minio, ver
 
 def restore_all(server, *options, code=0, **environment):
     """The report's lines by instance name."""
-    done = subprocess.run([BINARY, "snapshot", "restore", "--all", "--latest", "-o", "json", *options], capture_output=True, text=True,
-                          timeout=300, check=False, env=environment_of(server, **environment))
+    done = subprocess.run(
+        [BINARY, "snapshot", "restore", "--all", "--latest", "-o", "json", *options],
+        capture_output=True,
+        text=True,
+        timeout=300,
+        check=False,
+        env=environment_of(server, **environment),
+    )
     assert done.returncode == code, done.stdout + done.stderr
     return {line["Name"]: line for line in json.loads(done.stdout)}
 
@@ -288,7 +307,9 @@ def test_all_keeps_a_survivor_and_latest_falls_back_for_a_new_instance(own_serve
     until("the failed attempt is deleted", lambda: sorted(cetcd(server, "list", "-o", "name").split()) == sorted([instance, copy]))
 
 
-@pytest.mark.parametrize("arguments", ["", "orders", "--latest", "orders one --latest", "orders --all", "--all --new copy", "--all --size 1"])
+@pytest.mark.parametrize(
+    "arguments", ["", "orders", "--latest", "orders one --latest", "orders --all", "--all --new copy", "--all --size 1"]
+)
 def test_contradictory_restore_arguments_are_refused(arguments):
     done = subprocess.run([BINARY, "snapshot", "restore", *arguments.split()], capture_output=True, text=True, check=False)
     assert done.returncode == 2, done.stderr

@@ -24,8 +24,11 @@ def service_check(server):
 def test_without_a_leader_nothing_looks_healthy(version, tmp_path):
     (tmp_path / "master.key").write_bytes(os.urandom(32))
     with ByHand(tmp_path / "store", version, 1) as store, contextlib.ExitStack() as ends:
-        settings = {"CETCD_STORE_URL": url_of(store), "CETCD_STORE_MASTER_KEY": str(tmp_path / "master.key"),
-                    "CETCD_BACKUP_URL": f"file://{tmp_path}/backups"}
+        settings = {
+            "CETCD_STORE_URL": url_of(store),
+            "CETCD_STORE_MASTER_KEY": str(tmp_path / "master.key"),
+            "CETCD_BACKUP_URL": f"file://{tmp_path}/backups",
+        }
         # The members are processes of the first server, so the second never leads.
         host, follower = Server(settings), Server(settings)
         ends.callback(host.end)

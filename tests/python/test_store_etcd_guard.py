@@ -48,8 +48,25 @@ class Bed:
         data, peer = self.folder / "store/m0", f"http://{self.etcd.host}:2380"
         shutil.rmtree(data)
         if snapshot:
-            subprocess.run([str(VERSIONS / self.version / "etcdutl"), "snapshot", "restore", str(snapshot), "--data-dir", str(data), "--name", "m0",
-                            "--initial-cluster", f"m0={peer}", "--initial-advertise-peer-urls", peer, *options], check=True, capture_output=True)
+            subprocess.run(
+                [
+                    str(VERSIONS / self.version / "etcdutl"),
+                    "snapshot",
+                    "restore",
+                    str(snapshot),
+                    "--data-dir",
+                    str(data),
+                    "--name",
+                    "m0",
+                    "--initial-cluster",
+                    f"m0={peer}",
+                    "--initial-advertise-peer-urls",
+                    peer,
+                    *options,
+                ],
+                check=True,
+                capture_output=True,
+            )
         self.etcd.revive(0)
 
 
