@@ -8,9 +8,9 @@ pub const MOST_NAMES: usize = 100;
 /// A format that a string must have. An empty string has every one of them: it says nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Format {
-    /// DNS names separated by commas, at most [`MOST_NAMES`]; the first label of each may be `*`.
+    /// DNS names separated by commas, at most `MOST_NAMES`; the first label of each may be `*`.
     Domains,
-    /// IP addresses separated by commas, at most [`MOST_NAMES`].
+    /// IP addresses separated by commas, at most `MOST_NAMES`.
     IpAddresses,
     /// What etcd takes for `--auto-compaction-retention`: a number above 0, or a length of time in h, m and s.
     Retention,

@@ -12,7 +12,7 @@
 //!   [`collect_orphans`](Repository::collect_orphans) what a crash left.
 //!   [`record_restore_test`](Repository::record_restore_test) keeps what a restore of it verified.
 //!   [`extract`](Repository::extract) writes one where the [`RestoreTool`] of the version that is to serve it makes
-//!   data directories of it, for a new cluster; [`restore_test`](Repository::restore_test) restores one into a
+//!   data directories of it, for a new cluster; [`test_restore`](Repository::test_restore) restores one into a
 //!   throw-away member, compares and times.
 //! - [`BackupKey`] is an instance's own key. Draw one ([`BackupKey::draw`]) when its first backup is taken, keep
 //!   it sealed with its other secrets, and keep it for as long as any of its snapshots: without it they are noise.

@@ -61,7 +61,7 @@ pub struct Pause {
     /// Tells one pause from the next.
     pub number: u64,
     /// How long at most, in milliseconds: the process that asked for it may not be there any more to end it. The endpoint
-    /// process holds for no longer than [`Hold::LONGEST`], however much is asked for.
+    /// process holds for no longer than [`Self::LONGEST`], however much is asked for.
     pub milliseconds: u64,
     /// The member that is about to end, by its address: once it has said goodbye on each of its connections, no client
     /// needs to be held back any more.

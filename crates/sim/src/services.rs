@@ -3,7 +3,7 @@
 //! The guard, the copies and the fence are the real ones. Each request to a store or to the storage is a point where another
 //! task may run, the service may crash, or the store may be replaced. Superseded services are started again.
 //!
-//! Every change appends a number to the record [`HISTORY`], so one state is older than another if its history is a prefix.
+//! Every change appends a number to the record `HISTORY`, so one state is older than another if its history is a prefix.
 
 mod bucket;
 mod disk;

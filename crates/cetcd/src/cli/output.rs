@@ -62,7 +62,7 @@ pub fn note(text: fmt::Arguments<'_>) {
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
-/// Prints a line of data; answers what [`write`] does. What is there to be read goes to stdout through this alone:
+/// Prints a line of data; answers what [`write()`] does. What is there to be read goes to stdout through this alone:
 /// `println!` would panic where the reader went away.
 macro_rules! say {
     ($($text:tt)*) => { $crate::cli::output::write(format_args!("{}\n", format_args!($($text)*))) };

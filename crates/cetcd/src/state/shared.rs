@@ -72,7 +72,7 @@ pub async fn connect(settings: &settings::Store) -> Result<EtcdStore> {
         .await?)
 }
 
-/// Opens the store without its [`guard`], and only with its own master key. An empty one is started only by a data directory
+/// Opens the store without its [`guard()`], and only with its own master key. An empty one is started only by a data directory
 /// that never had a store, and only if `may_begin` succeeds.
 pub async fn open(
     dir: &Path,

@@ -217,7 +217,7 @@ impl StoredBackups {
                 Ok(()) => {}
                 Err(error) if index == 0 => return Err(BackupError { reason: format!("{name}: {error}"), ..error }),
                 Err(error) => {
-                    tracing::warn!(location = name, %error, "cannot delete the snapshot from another backup location; a copy may remain there")
+                    tracing::warn!(location = name, %error, "cannot delete the snapshot from another backup location; a copy may remain there");
                 }
             }
         }
