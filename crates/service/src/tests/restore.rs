@@ -11,6 +11,7 @@ use cetcd_core::{
     instance::Spec,
     reason::LostVoter,
     recovery::{QuorumLoss, QuorumState},
+    status::{RestoreState, Restoring},
     task::TaskKind,
 };
 
@@ -157,6 +158,14 @@ async fn a_restore_replaces_a_change_that_has_no_quorum() {
     let mut failing = Task::clone(&first);
     failing.report("access denied", at(9));
     bench.write(Txn::new().then(records::put_task(&failing))).await;
+    let begun = |backed_up| {
+        let (id, token) = (String::new(), String::new());
+        let restoring = Restoring { id, snapshot: None, above: 0, token, backed_up, cluster_id: None, again: None };
+        Status { restore: RestoreState::UnderWay(restoring), ..without_quorum(vec![]) }
+    };
+    bench.set_status(&id, &begun(true)).await;
+    refusal(restore().await, Code::OperationDenied);
+    bench.set_status(&id, &begun(false)).await;
     restore().await.unwrap();
     assert_ne!(bench.service.changing_task(&id).unwrap().id, first.id);
 }

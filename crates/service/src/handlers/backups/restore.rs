@@ -8,13 +8,14 @@ use cetcd_api::{
     structures::EtcdRestoreTarget,
 };
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId,
+    EtcdVersion, Instance, InstanceId, Status,
     backup::{Contents, Outline, Snapshot, SnapshotState},
     instance::{Auth, CredentialsSpec, DEFAULT_SIZE, LARGEST_QUOTA, Restore, Spec},
     reason::Fact,
     recovery::QuorumState,
     task::TaskKind,
 };
+use cetcd_store::{Compare, records};
 
 use super::{
     snapshots::{not_found, not_taken},
@@ -22,7 +23,10 @@ use super::{
 };
 use crate::{
     Context, Handler, Service,
-    changes::converge::{ChangeOptions, Overtakes},
+    changes::{
+        commit::store_error,
+        converge::{ChangeOptions, Overtakes},
+    },
     handlers::{
         instances::{create::Wanted, parameters, settings::Settings},
         monitoring::selection::Watch,
@@ -95,21 +99,35 @@ impl Service {
             Ok(())
         };
         self.retry(id.as_str(), || async {
-            let options = ChangeOptions { overtakes: self.stuck_task(id), ..ChangeOptions::default() };
+            let options = self.replacing_stuck_task(id).await?;
             let kind = TaskKind::RestoreRemoteSnapshot;
             Ok(self.try_converge(context, id.as_str(), kind, &change, options).await?.then_some(()))
         })
         .await
     }
 
-    /// The open task that a restore may replace. Without a quorum no change can finish, and a restore that keeps failing
-    /// must not block one from another snapshot.
-    fn stuck_task(&self, id: &InstanceId) -> Option<Overtakes> {
-        self.view.status(id).filter(|status| status.quorum != QuorumState::Held)?;
-        match self.changing_task(id)?.kind {
-            kind @ TaskKind::RestoreRemoteSnapshot => Some(Overtakes::failing(kind, Fact::OvertakenByAnotherRestore)),
-            kind => Some(Overtakes { kind, why: Fact::OvertakenByRestore, only_if_failing: false }),
+    /// Lets a restore replace the open task of an instance without a quorum, where no change can finish. Another restore is
+    /// replaced only while it fails and has not touched the members: if the new one were then refused, the instance would
+    /// be left with half of each data set.
+    async fn replacing_stuck_task(&self, id: &InstanceId) -> Result<ChangeOptions, Error> {
+        let mut options = ChangeOptions::default();
+        let has_no_quorum = self.view.status(id).is_some_and(|status| status.quorum != QuorumState::Held);
+        let Some(kind) = self.changing_task(id).filter(|_| has_no_quorum).map(|task| task.kind) else {
+            return Ok(options);
+        };
+        if kind != TaskKind::RestoreRemoteSnapshot {
+            options.overtakes = Some(Overtakes { kind, why: Fact::OvertakenByRestore, only_if_failing: false });
+            return Ok(options);
         }
+        let key = records::status_key(id);
+        let status = records::get::<Status>(self.store.as_ref(), &key).await;
+        if let Some(status) = status.map_err(|error| store_error("read a status", &error))?
+            && !status.value.restore.under_way().is_some_and(|begun| begun.backed_up)
+        {
+            options.overtakes = Some(Overtakes::failing(kind, Fact::OvertakenByAnotherRestore));
+            options.extra.when.push(Compare::mod_revision(key, status.revision));
+        }
+        Ok(options)
     }
 
     /// The desired state of the instance that a snapshot was taken from, as far as the caller may know it.
