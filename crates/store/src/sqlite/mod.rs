@@ -178,7 +178,6 @@ impl SqliteStore {
     pub async fn close(self) -> Result<()> {
         // The writer answers after all that was sent before, and stops.
         let stopped = self.request(Command::Stop).await;
-        self.inner.readers.close();
         let handles = {
             let mut threads = self.inner.threads.lock().unwrap_or_else(PoisonError::into_inner);
             threads.stop = None;
@@ -193,6 +192,8 @@ impl SqliteStore {
         })
         .await
         .map_err(|error| Error::Backend { doing: "close", source: Box::new(error) })?;
+        // Last and alone: SQLite removes the write-ahead log only if no other connection is open.
+        self.inner.readers.close().await;
         match stopped {
             Ok(_) | Err(Error::Closed) => Ok(()),
             Err(error) => Err(error),

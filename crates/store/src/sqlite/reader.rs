@@ -73,8 +73,10 @@ impl Readers {
         tokio::task::spawn_blocking(work).await.map_err(|error| Error::Backend { doing, source: Box::new(error) })?
     }
 
-    /// Refuses further reads and closes the connections that are not in use.
-    pub(super) fn close(&self) {
+    /// Waits for the reads that are running, refuses further ones, and closes every connection. A read keeps running after
+    /// its caller was cancelled.
+    pub(super) async fn close(&self) {
+        let _all = self.permits.acquire_many(u32::try_from(READERS).unwrap_or(u32::MAX)).await;
         self.permits.close();
         self.idle.lock().unwrap_or_else(PoisonError::into_inner).clear();
     }

@@ -172,3 +172,15 @@ async fn a_dropped_store_ends_its_watches() {
     drop(store);
     assert!(tokio::time::timeout(TIMEOUT, watch.next()).await.unwrap().is_none());
 }
+
+#[tokio::test]
+async fn closing_during_a_cancelled_copy_leaves_one_file() {
+    let dir = tempfile::tempdir().unwrap();
+    let store = SqliteStore::open(dir.path().join("cetcd.db")).unwrap();
+    for number in 0..20 {
+        store.txn(Txn::new().put(format!("/{number}"), vec![7; 500_000])).await.unwrap();
+    }
+    assert!(futures::FutureExt::now_or_never(store.copy_to(dir.path().join("copy.db"))).is_none());
+    store.clone().close().await.unwrap();
+    assert!(!dir.path().join("cetcd.db-wal").exists());
+}
