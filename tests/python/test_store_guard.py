@@ -3,6 +3,7 @@
 import contextlib
 import os
 import shutil
+import signal
 import sqlite3
 import stat
 import subprocess
@@ -132,7 +133,13 @@ def test_an_open_data_directory_is_closed_and_a_second_serve_kept_out(server):
     modes = {path.name: stat.S_IMODE(path.stat().st_mode) for path in server.data_dir.iterdir() if path.is_file()}
     assert stat.S_IMODE(server.data_dir.stat().st_mode) == 0o700 and set(modes.values()) == {0o600}, modes
     (server.data_dir / "serve.lock").unlink()
-    assert "another `cetcd serve`" in starts_not(server)
+    # Frozen, so that its own writes are not taken for those of the second one.
+    server.process.send_signal(signal.SIGSTOP)
+    try:
+        os.waitpid(server.process.pid, os.WUNTRACED)
+        assert "another `cetcd serve`" in starts_not(server)
+    finally:
+        server.process.send_signal(signal.SIGCONT)
 
 
 def metric(server, name):
