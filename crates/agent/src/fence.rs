@@ -13,7 +13,7 @@ use std::{
 };
 
 use cetcd_core::epoch::Epoch;
-use cetcd_endpoint::files::write_atomically;
+use cetcd_host::files::write_atomically;
 use cetcd_runtime::Error;
 use jiff::Timestamp;
 use tokio::sync::{RwLock, RwLockReadGuard};

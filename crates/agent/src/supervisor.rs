@@ -15,7 +15,7 @@ use cetcd_core::{
     observed::Process,
     plan::back_off,
 };
-use cetcd_endpoint::files::write_atomically;
+use cetcd_host::files::write_atomically;
 use cetcd_runtime::{Error, Members, Stop};
 use jiff::Timestamp;
 use tokio::{

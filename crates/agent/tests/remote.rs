@@ -201,11 +201,11 @@ fn run(members: &Arc<Noted>, dir: &Path, listen: SocketAddr) -> (SocketAddr, Joi
     let (members, dir) = (Arc::clone(members), dir.to_owned());
     let serve = async move {
         let options =
-            cetcd_runtime::process::Options::new(dir.join("runtime"), cetcd_core::network::Networks::default());
-        let unused = cetcd_runtime::CommandLine { program: "/bin/false".into(), arguments: Vec::new() };
+            cetcd_runtime_process::Options::new(dir.join("runtime"), cetcd_core::network::Networks::default());
+        let unused = cetcd_runtime_process::CommandLine { program: "/bin/false".into(), arguments: Vec::new() };
         let agent = Agent {
             members: Arc::clone(&members) as _,
-            endpoints: cetcd_runtime::process::ProcessEndpoints::open(options, unused).await.unwrap(),
+            endpoints: cetcd_runtime_process::ProcessEndpoints::open(options, unused).await.unwrap(),
             supervisor: None,
             software: members,
             certificates: dir.join(AGENT),

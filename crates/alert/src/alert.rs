@@ -36,7 +36,7 @@ impl Alert {
     pub(crate) fn new(instance: &Instance, condition: Condition) -> Self {
         Self {
             instance: instance.id.clone(),
-            name: instance.spec.name.clone(),
+            name: instance.spec.meta.name.clone(),
             account: instance.account.clone(),
             region: instance.region.clone(),
             kind: condition.kind,

@@ -37,7 +37,7 @@ impl Source for Instances {
         let mut firing = Vec::new();
         for id in self.view.instance_ids() {
             let Some(instance) = self.view.instance(&id).map(|record| record.value) else { continue };
-            if instance.spec.deleting {
+            if instance.spec.requests.deleting {
                 continue;
             }
             let wrong = self.monitor.all_conditions(&instance, now).into_iter().filter(|condition| {
@@ -51,7 +51,7 @@ impl Source for Instances {
 
     fn is_over(&self, alert: &Alert, now: Timestamp) -> bool {
         let Some(instance) = self.view.instance(&alert.instance).map(|record| record.value) else { return true };
-        if instance.spec.deleting {
+        if instance.spec.requests.deleting {
             return true;
         }
         let all = self.monitor.all_conditions(&instance, now);

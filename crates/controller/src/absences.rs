@@ -113,7 +113,7 @@ fn had_data(member: &ObservedMember, status: &Status, observed: &Observed) -> bo
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::served::tests::{member, record};
+    use crate::last_served::tests::{member, record};
 
     fn at(millis: i64) -> Timestamp {
         Timestamp::from_millisecond(1_000_000 + millis).expect("small")

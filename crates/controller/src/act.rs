@@ -32,9 +32,10 @@ use futures::future::join_all;
 use tokio::sync::broadcast;
 
 use crate::{
-    Error, Result, World, certificates,
+    Error, Result, World,
+    certificate_cache::Certificates,
+    certificates,
     observe::{required, target},
-    opened::Certificates,
     place, reading,
 };
 
@@ -300,7 +301,7 @@ async fn latch_cluster(world: &World, subject: &Subject<'_>, cluster_id: u64) ->
 
 async fn create_backup_policy(world: &World, instance: &Instance) -> Result<()> {
     let now = world.clock.now();
-    let policy = SnapshotPolicy::new(DEFAULT_POLICY.to_owned(), instance.spec.backup.clone(), now);
+    let policy = SnapshotPolicy::new(DEFAULT_POLICY.to_owned(), instance.spec.cluster.backup.clone(), now);
     let txn = Txn::new()
         .when(Compare::present(records::instance_key(&instance.id)))
         .when(Compare::absent(records::policy_key(&instance.id, &policy.name)))
@@ -363,7 +364,7 @@ async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
 ///
 /// Returns whether any record stays, and a report of the snapshots that could not be removed.
 async fn forget_snapshots(world: &World, instance: &Instance) -> Result<(bool, Option<Fact>)> {
-    let (id, delete) = (&instance.id, instance.spec.delete_backups);
+    let (id, delete) = (&instance.id, instance.spec.meta.delete_backups);
     let snapshots = records::snapshots(world.store.as_ref(), id).await?;
     let is_taken = |snapshot: &Snapshot| snapshot.state == SnapshotState::Done;
     // By location. One failure there is enough, since each may take a timeout.

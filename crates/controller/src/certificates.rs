@@ -277,7 +277,7 @@ pub(crate) fn after_handover(
             all.incoming = Some(issuer.authority(&name, now)?);
             all.peers_incoming = Some(issuer.authority(&peers_name(&name), now)?);
             rotation.trust += 1;
-            rotation.begun = instance.spec.credentials.rotations;
+            rotation.begun = instance.spec.requests.credentials.rotations;
             // Every member is about to be restarted, which is when it can be given other keys.
             let peers = all.peer_authority().clone();
             for member in &status.members {
@@ -310,7 +310,7 @@ pub(crate) fn after_handover(
             }
             // Clients that renewed their own certificate and still trust only the former CA, which many read once, go
             // on; unless the overlap was ended on purpose, to cut off what the former CA lets pose as a member.
-            let credentials = &instance.spec.credentials;
+            let credentials = &instance.spec.requests.credentials;
             let is_cut = credentials.overlap_seconds == 0 || credentials.end_overlap == rotation.trust;
             all.bridge = match &all.outgoing {
                 Some(former) if !is_cut => issuer.vouch(former, &all.authority, now)?,
@@ -378,8 +378,8 @@ fn peer_request(instance: &Instance, member: &MemberRecord) -> Request {
 /// Clients reach a member through the endpoint, directly, by the instance's name, or by names of their own.
 fn server_request(instance: &Instance, status: &Status, member: &MemberRecord) -> Request {
     let mut dns = BTreeSet::from([format!("{}.{}.cetcd.local", instance.id, instance.region), "localhost".to_owned()]);
-    dns.extend(instance.spec.kubernetes.iter().map(|on| format!("{}.{}.svc", instance.id, on.namespace)));
-    dns.extend(instance.spec.custom_domains.iter().map(|name| name.to_ascii_lowercase()));
+    dns.extend(instance.spec.hosting.kubernetes().map(|on| format!("{}.{}.svc", instance.id, on.namespace)));
+    dns.extend(instance.spec.cluster.custom_domains.iter().map(|name| name.to_ascii_lowercase()));
     let mut ips = BTreeSet::from([member.client.ip(), IpAddr::from([127, 0, 0, 1])]);
     ips.extend(status.endpoint.map(|endpoint| endpoint.ip()));
     if let Some(public) = &status.public {
@@ -387,7 +387,7 @@ fn server_request(instance: &Instance, status: &Status, member: &MemberRecord) -
         ips.extend(Some(public.listen.ip()).filter(|ip| !ip.is_unspecified()));
         dns.extend(public.name.as_ref().map(|name| name.to_ascii_lowercase()));
     }
-    ips.extend(instance.spec.custom_ips.iter().copied());
+    ips.extend(instance.spec.cluster.custom_ips.iter().copied());
     Request { holder: Holder::Server(member.ordinal), common_name: None, names: Names { dns, ips } }
 }
 

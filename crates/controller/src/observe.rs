@@ -30,7 +30,7 @@ use jiff::{SignedDuration, Timestamp};
 use self::ends::Ends;
 use crate::{
     Error, Result, World,
-    opened::{self, Certificates},
+    certificate_cache::{self, Certificates},
     reading::Reading,
 };
 
@@ -83,7 +83,7 @@ pub(crate) async fn observe(
 ) -> Result<Observed> {
     let certificates = match world.certificates.of(&instance.id) {
         Some(known) if reading.are_certificates_of(known.revision).await => Some(known),
-        _ => opened::read(world, &instance.id).await?,
+        _ => certificate_cache::read(world, &instance.id).await?,
     };
     memory.certificates.clone_from(&certificates);
     pass_passwords(world, instance, memory).await?;
@@ -198,7 +198,7 @@ async fn observe_runtime(world: &World, instance: &Instance, memory: &mut Memory
 /// take them. They are given even where the certificate is enough, which the members decide.
 async fn pass_passwords(world: &World, instance: &Instance, memory: &mut Memory) -> Result<()> {
     // The desired state may name no password though root has one that is stored: its task was cancelled.
-    if instance.spec.auth.password_generation == 0 && !memory.was_refused {
+    if instance.spec.cluster.auth.password_generation == 0 && !memory.was_refused {
         return Ok(());
     }
     let id = &instance.id;
@@ -271,12 +271,12 @@ async fn observe_auth(
     through: &[Target],
     memory: &mut Memory,
 ) -> Option<bool> {
-    if !instance.spec.auth.is_managed() || instance.spec.deleting || through.is_empty() {
+    if !instance.spec.cluster.auth.is_managed() || instance.spec.requests.deleting || through.is_empty() {
         return None;
     }
     let (now, generation) = (world.clock.now(), instance.generation);
     // Where nothing but a password stands between the cluster and the public, each observation counts.
-    let exposed = instance.spec.internet.is_some() && !has_certificates(instance.spec.security);
+    let exposed = instance.spec.cluster.internet.is_some() && !has_certificates(instance.spec.cluster.security);
     let lately = |seen: &&SeenAuth| !exposed && !is_over(seen.at, AUTH_COUNTS, now);
     // A restore makes another cluster, in which it may be off.
     let cluster_id = status.cluster_id;
@@ -306,7 +306,7 @@ async fn observe_disks(
     membership: Option<&[Peer]>,
     known: &mut BTreeMap<u32, Identity>,
 ) -> Vec<(u32, Identity)> {
-    if instance.spec.deleting || !(status.cluster_id.is_some() || status.may_have_formed) {
+    if instance.spec.requests.deleting || !(status.cluster_id.is_some() || status.may_have_formed) {
         return Vec::new();
     }
     let is_of_it = |identity: &Identity| status.cluster_id.is_none_or(|cluster_id| identity.cluster_id == cluster_id);
@@ -339,10 +339,10 @@ async fn find_backups(
     endpoint: &ObservedEndpoint,
 ) -> Option<bool> {
     let has_formed = endpoint.routed || members.iter().any(|member| member.serving().is_some());
-    if instance.spec.deleting || !status.may_have_formed || has_formed {
+    if instance.spec.requests.deleting || !status.may_have_formed || has_formed {
         return None;
     }
-    let own = instance.spec.backup.cos_bucket_name.as_deref();
+    let own = instance.spec.cluster.backup.cos_bucket_name.as_deref();
     for bucket in iter::once(None).chain(own.map(Some)) {
         if !world.backups.stored(&instance.id, bucket).await.ok()?.is_empty() {
             return Some(true);
@@ -359,7 +359,7 @@ async fn observe_survivors(
     members: &[ObservedMember],
     certificates: Option<&Certificates>,
 ) -> Vec<SurvivorState> {
-    if status.cluster_id.is_none() || instance.spec.deleting || members.iter().any(|m| m.serving().is_some()) {
+    if status.cluster_id.is_none() || instance.spec.requests.deleting || members.iter().any(|m| m.serving().is_some()) {
         return Vec::new();
     }
     let with_data = members.iter().filter(|member| !member.data.is_absent());
@@ -410,7 +410,7 @@ pub(crate) fn target(
     address: std::net::SocketAddr,
     certificates: Option<&Certificates>,
 ) -> Option<Target> {
-    let credentials = match (instance.spec.security.https, certificates) {
+    let credentials = match (instance.spec.cluster.security.https, certificates) {
         (false, _) => None,
         (true, Some(certificates)) => Some(Arc::clone(&certificates.client)),
         (true, None) => return None,

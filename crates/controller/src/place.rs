@@ -21,7 +21,7 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
     let mut reserved = Vec::new();
     let mut next = status.clone();
     if next.endpoint.is_none() {
-        let found = world.endpoints.place(&instance.spec.service_subnet_id, &taken).await?;
+        let found = world.endpoints.place(&instance.spec.cluster.service_subnet_id, &taken).await?;
         taken.insert(found.client);
         reserved.push(found.client);
         next.endpoint = Some(found.client);

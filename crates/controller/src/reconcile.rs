@@ -25,13 +25,13 @@ use crate::{
     act::{Subject, act},
     failure::Failure,
     fence,
+    last_served::LastServed,
     observe::{Memory, observe},
     operation,
     reading::Reading,
     record::{Findings, record},
     refresh::Refresh,
-    served::Served,
-    shown::Shown,
+    status_overlay::StatusOverlay,
     unrecorded::UnrecordedEvents,
 };
 
@@ -67,9 +67,9 @@ pub struct Reconciler {
     watched_until: Option<Timestamp>,
     failure: Failure,
     failed_starts: FailedStarts,
-    served: Served,
+    served: LastServed,
     unrecorded: UnrecordedEvents,
-    shown: Shown,
+    overlay: StatusOverlay,
     about: String,
     refresh: Refresh,
 }
@@ -79,8 +79,8 @@ impl Reconciler {
     pub fn new(world: World, metrics: Metrics, id: InstanceId) -> Self {
         let failed_starts = FailedStarts::default();
         let (memory, absences) = (Memory::default(), Absences::default());
-        let (served, unrecorded) = (Served::default(), UnrecordedEvents::default());
-        let shown = Shown::default();
+        let (served, unrecorded) = (LastServed::default(), UnrecordedEvents::default());
+        let overlay = StatusOverlay::default();
         let refresh = Refresh::new(&world.refreshes, &id);
         let reading = Reading::new(Arc::clone(&world.store), id.clone());
         Self {
@@ -95,7 +95,7 @@ impl Reconciler {
             failed_starts,
             served,
             unrecorded,
-            shown,
+            overlay,
             about: String::new(),
             refresh,
         }
@@ -104,7 +104,7 @@ impl Reconciler {
     /// Reads the records from `view`, and shows there what cannot be recorded, for as long as it cannot.
     #[must_use]
     pub fn with_view(self, view: Arc<View>) -> Self {
-        Self { reading: self.reading.with_view(Arc::clone(&view)), shown: Shown::in_view(view), ..self }
+        Self { reading: self.reading.with_view(Arc::clone(&view)), overlay: StatusOverlay::in_view(view), ..self }
     }
 
     /// The instance that it is about.
@@ -154,13 +154,13 @@ impl Reconciler {
         let status = match record(&self.world, &self.reading, &instance, &status, &findings).await {
             Ok(status) => {
                 self.unrecorded.recorded();
-                self.shown.recorded(&self.id, &status.value);
-                self.shown.observed(&self.id, status.revision);
+                self.overlay.recorded(&self.id, &status.value);
+                self.overlay.observed(&self.id, status.revision);
                 status
             }
             Err(Error::Unrecorded { status: next, source }) => {
-                self.shown.unrecorded(&self.id, *next);
-                self.shown.observed(&self.id, status.revision);
+                self.overlay.unrecorded(&self.id, *next);
+                self.overlay.observed(&self.id, status.revision);
                 // What the records say already may be brought back; everything else waits until it can be recorded.
                 if !matches!(&decision.step, Step::Act(action) if action.needs_no_record()) {
                     return Err(source.into());

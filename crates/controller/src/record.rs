@@ -20,7 +20,7 @@ use cetcd_store::{
     records::{self, Record},
 };
 
-use crate::{Error, Result, World, reading::Reading, served::Served};
+use crate::{Error, Result, World, last_served::LastServed, reading::Reading};
 
 /// What a reconciliation has found out.
 pub(crate) struct Findings<'a> {
@@ -29,7 +29,7 @@ pub(crate) struct Findings<'a> {
     pub decision: &'a Decision,
     /// What went wrong in the last action; empty where nothing did.
     pub failure: Reason,
-    pub served: &'a Served,
+    pub served: &'a LastServed,
     /// Events of what was done and observed since the last record.
     pub events: &'a [Event],
 }
@@ -50,7 +50,7 @@ pub(crate) async fn record(
     let mut next = next_status(findings, tasks.first().map(|task| task.value.kind));
     // What happens to an instance that goes away goes with it.
     let mut emitted = Vec::new();
-    if !instance.value.spec.deleting {
+    if !instance.value.spec.requests.deleting {
         emitted.extend_from_slice(findings.events);
         emitted.extend(event::of_change(&status.value, &next, observed, now));
         emitted.extend(event::report_conditions(&mut next, now));
@@ -144,7 +144,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         public.opened |= seen.is_some_and(|seen| seen.serving && seen.route.listen == public.listen);
     }
     next.revocations = observed.endpoint.revocations.unwrap_or(status.revocations);
-    if instance.spec.auth.is_managed() && auth_is_as_wanted(instance, status, observed) {
+    if instance.spec.cluster.auth.is_managed() && auth_is_as_wanted(instance, status, observed) {
         next.auth_settled_for = instance.generation;
     }
     // Of a cluster whose members are known, the alarms are too.

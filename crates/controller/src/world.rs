@@ -8,7 +8,7 @@ use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Sof
 use cetcd_store::{Store, seal::Sealer};
 
 use crate::{
-    Issue, OpenedCertificates, Refreshes, TaskMetrics,
+    CertificateCache, Issue, Refreshes, TaskMetrics,
     backups::{BackupMetrics, Backups, Slots},
 };
 
@@ -36,7 +36,7 @@ pub struct World {
     /// Makes certificates.
     pub issuer: Arc<dyn Issue>,
     /// The certificates that were read so far.
-    pub certificates: OpenedCertificates,
+    pub certificates: CertificateCache,
     /// Tells the time.
     pub clock: Arc<dyn Clock>,
     /// Draws randomness.
@@ -68,7 +68,7 @@ impl World {
             Some(Orchestrated { members, endpoints, software, objects }) => {
                 Some(Self { members, endpoints, software, objects: Some(objects), ..self.clone() })
             }
-            None => instance.spec.kubernetes.is_none().then(|| self.clone()),
+            None => instance.spec.hosting.is_process().then(|| self.clone()),
         }
     }
 }

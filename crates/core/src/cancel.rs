@@ -21,12 +21,12 @@ pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) ->
     let mut before = task.before.as_deref().cloned().ok_or(Refused::NoWayBack)?;
     if let Some(status) = status {
         // What ran, where an upgrade before this one had been abandoned.
-        before.version = status.version(&before).clone();
-        let has_moved = status.members.iter().any(|member| member.run.version != before.version);
+        before.cluster.version = status.version(&before).clone();
+        let has_moved = status.members.iter().any(|member| member.run.version != before.cluster.version);
         if task.kind == TaskKind::UpgradeInstance && has_moved {
             return Err(Refused::UpgradeHasBegun);
         }
-        let is_known = before.auth == current.spec.auth || before.auth.enabled == Some(true);
+        let is_known = before.cluster.auth == current.spec.cluster.auth || before.cluster.auth.enabled == Some(true);
         let is_changed = status.auth_settled_for == current.generation;
         if task.kind == TaskKind::ModifyAttribute && is_changed && !is_known {
             return Err(Refused::AuthIsInForce);

@@ -100,7 +100,7 @@ pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 2]
     let paused = inputs.pause().map(why_paused).unwrap_or_default();
     let oldest = inputs.status.members.iter().map(|record| &record.run.version).min();
     let (advised, grade) =
-        advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&inputs.instance.spec.version));
+        advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&inputs.instance.spec.cluster.version));
     [
         (ConditionKind::Managed, paused, if is_long { Severity::Warning } else { Severity::Info }),
         (ConditionKind::VersionSupported, advised, grade),
@@ -129,14 +129,14 @@ fn lease(inputs: &Inputs<'_>) -> Option<Fact> {
     if let Some(at) = inputs.isolated() {
         return Some(Fact::IsolatedSince { at });
     }
-    let lease = inputs.instance.spec.charge.lease(inputs.instance.created_at, inputs.now)?;
+    let lease = inputs.instance.spec.meta.charge.lease(inputs.instance.created_at, inputs.now)?;
     let (at, days) = (lease.ends, lease.days_left(inputs.now)?);
     Some(if at > inputs.now { Fact::LeaseEnds { at, days } } else { Fact::LeaseEnded { at } })
 }
 
 /// How urgent it is that the instance is renewed: more a week, three days and a day before clients are let in no longer.
 pub fn lease_grade(inputs: &Inputs<'_>) -> Option<Severity> {
-    let lease = inputs.instance.spec.charge.lease(inputs.instance.created_at, inputs.now)?;
+    let lease = inputs.instance.spec.meta.charge.lease(inputs.instance.created_at, inputs.now)?;
     let isolates = inputs.policies.isolate_expired;
     match lease.days_left(inputs.now) {
         _ if inputs.isolated().is_some() => Some(Severity::Critical),
@@ -239,7 +239,7 @@ fn crowded(observed: &Observed) -> Option<Fact> {
 fn public_address(inputs: &Inputs<'_>) -> Found {
     let Inputs { instance, observed, .. } = *inputs;
     let serving = observed.endpoint.public.as_ref().is_some_and(|public| public.serving);
-    let is_missing = instance.spec.internet.is_some() && !serving && inputs.isolated().is_none();
+    let is_missing = instance.spec.cluster.internet.is_some() && !serving && inputs.isolated().is_none();
     let reason = if is_missing { plan::not_public(instance, observed) } else { Reason::default() };
     (ConditionKind::PublicAddressServing, !is_missing, reason)
 }
@@ -256,7 +256,7 @@ fn certificates(inputs: &Inputs<'_>) -> Found {
     let soonest = observed.issued.soonest();
     let soonest = soonest.map(|leaf| Fact::CertificateEndsFirst { holder: leaf.holder, until: leaf.validity.until });
     let overlap = status.rotation.overlap_since.map(|since| Fact::FormerCredentialsValid {
-        until: overlap_end(since, instance.spec.credentials.overlap_seconds),
+        until: overlap_end(since, instance.spec.requests.credentials.overlap_seconds),
     });
     (ConditionKind::CertificatesFresh, !late, Reason::from(soonest).and(overlap))
 }

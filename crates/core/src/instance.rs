@@ -1,20 +1,13 @@
 //! The desired state of an instance: what the API writes and the controller only reads.
 
-use std::net::IpAddr;
+mod spec;
 
 use ipnet::IpNet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{
-    EtcdVersion, InstanceId,
-    network::OnKubernetes,
-    operation::{Operation, Pause},
-    owner::Owner,
-    task::TaskKind,
-    tuning::Tuning,
-    window::OwnWindow,
-};
+pub use self::spec::{ClusterSpec, Hosting, Meta, Requests, Spec};
+use crate::{EtcdVersion, InstanceId, tuning::Tuning};
 
 /// The number of members if none is requested.
 pub const DEFAULT_SIZE: u8 = 3;
@@ -34,91 +27,6 @@ pub struct Instance {
     pub generation: u64,
     /// What is wanted.
     pub spec: Spec,
-}
-
-/// What is wanted of an instance.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[expect(clippy::struct_excessive_bools, reason = "each is a switch of its own in the API")]
-pub struct Spec {
-    /// Its name for people; not unique.
-    pub name: String,
-    /// Free text.
-    pub description: String,
-    /// VPC that it belongs to.
-    pub vpc_id: String,
-    /// Subnet that the endpoint's address is taken from.
-    pub service_subnet_id: String,
-    /// Subnets that members are spread over, evenly and in order.
-    pub subnet_ids: Vec<String>,
-    /// Version that every member runs.
-    pub version: EtcdVersion,
-    /// How many upgrades were asked for: tells one that is tried again from one that failed.
-    #[serde(default)]
-    pub upgrades: u64,
-    /// Number of members: 1, 3, 5, 7 or 9.
-    pub size: u8,
-    /// How clients reach it.
-    pub security: Security,
-    /// Automatic compaction; etcd's default (none) where absent.
-    pub auto_compaction: Option<AutoCompaction>,
-    /// Backups by the policy that creation makes.
-    pub backup: BackupSettings,
-    /// Which Prometheus watches it, if one does.
-    pub monitor: Option<MonitorSettings>,
-    /// More DNS names in the server certificates.
-    pub custom_domains: Vec<String>,
-    /// More addresses in the server certificates.
-    pub custom_ips: Vec<IpAddr>,
-    /// Billing mode.
-    pub charge: Charge,
-    /// Storage of each member in GB (10^9 bytes); bounds the backend quota and is watched.
-    pub disk_size_gb: u32,
-    /// What members are started with in place of etcd's defaults.
-    #[serde(default)]
-    pub tuning: Tuning,
-    /// Limits of each member's process; none where absent.
-    pub resources: Option<Resources>,
-    /// etcd's own authentication, as far as anything of it was ever asked for.
-    #[serde(default)]
-    pub auth: Auth,
-    /// Deleting the instance deletes its backups too; else they are kept.
-    #[serde(default)]
-    pub delete_backups: bool,
-    /// What is wanted of its CA.
-    #[serde(default)]
-    pub credentials: CredentialsSpec,
-    /// Deletion is refused while this is set.
-    pub deletion_protection: bool,
-    /// The instance is to be taken down and forgotten.
-    pub deleting: bool,
-    /// The generation at which a recovery without a quorum was last asked for; 0 where it never was. It counts until the
-    /// instance has converged on that generation.
-    #[serde(default)]
-    pub recovery_asked: u64,
-    /// The last restore that was asked for; done where the status says so.
-    #[serde(default)]
-    pub restore: Option<Restore>,
-    /// The networks that reach it by a public address; none where absent.
-    #[serde(default)]
-    pub internet: Option<Internet>,
-    /// Nothing is done to the instance while this is set.
-    #[serde(default)]
-    pub pause: Option<Pause>,
-    /// The last operation that was asked for.
-    #[serde(default)]
-    pub operation: Option<Operation>,
-    /// Its own maintenance window; the service's where absent.
-    #[serde(default)]
-    pub window: Option<OwnWindow>,
-    /// It is upgraded to new patches of its minor version without a request.
-    #[serde(default)]
-    pub auto_patch: bool,
-    /// Where its members are pods; they are processes where absent. It never changes.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub kubernetes: Option<OnKubernetes>,
-    /// The custom resource that made it.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub owner: Option<Owner>,
 }
 
 /// The instance can be reached from the internet, from those networks and from no others.
@@ -352,106 +260,3 @@ pub const DEFAULT_DISK_SIZE_GB: u32 = 20;
 
 /// The largest backend that etcd's own documentation recommends: 8 GiB.
 pub const LARGEST_QUOTA: u64 = 8 * 1024 * 1024 * 1024;
-
-impl Spec {
-    /// The desired state where only a version is named: one member, nowhere yet, and nothing that has to be
-    /// asked for. What is said replaces it.
-    pub fn new(version: EtcdVersion) -> Self {
-        Self {
-            name: String::new(),
-            description: String::new(),
-            vpc_id: String::new(),
-            service_subnet_id: String::new(),
-            subnet_ids: Vec::new(),
-            version,
-            upgrades: 0,
-            size: 1,
-            security: Security::default(),
-            auto_compaction: None,
-            backup: BackupSettings::default(),
-            monitor: None,
-            custom_domains: Vec::new(),
-            custom_ips: Vec::new(),
-            charge: Charge::default(),
-            disk_size_gb: DEFAULT_DISK_SIZE_GB,
-            tuning: Tuning::default(),
-            resources: None,
-            auth: Auth::default(),
-            delete_backups: false,
-            credentials: CredentialsSpec::default(),
-            deletion_protection: false,
-            deleting: false,
-            recovery_asked: 0,
-            restore: None,
-            internet: None,
-            pause: None,
-            operation: None,
-            window: None,
-            auto_patch: false,
-            kubernetes: None,
-            owner: None,
-        }
-    }
-
-    /// The backend quota in bytes: half of the disk, since defragmentation writes a second copy beside the
-    /// first, and no more than what etcd recommends.
-    pub fn quota_bytes(&self) -> u64 {
-        (u64::from(self.disk_size_gb) * 1_000_000_000 / 2).min(LARGEST_QUOTA)
-    }
-
-    /// What is wanted once a change of `kind`, which began at `before`, is reverted. What may be changed beside it stays, and
-    /// so does what only grows. A password is given beside any change but that of attributes.
-    #[must_use]
-    pub fn reverted(&self, before: Self, kind: TaskKind) -> Self {
-        Self {
-            deleting: self.deleting,
-            upgrades: self.upgrades,
-            credentials: self.credentials,
-            recovery_asked: self.recovery_asked,
-            restore: self.restore.clone(),
-            disk_size_gb: self.disk_size_gb.max(before.disk_size_gb),
-            auth: if kind == TaskKind::ModifyAttribute { before.auth } else { self.auth },
-            ..before.with_attributes_of(self)
-        }
-    }
-
-    /// The same with what `other` has of all that is changed at once and without a task, also beside a change.
-    #[must_use]
-    pub fn with_attributes_of(self, other: &Self) -> Self {
-        Self {
-            name: other.name.clone(),
-            description: other.description.clone(),
-            charge: other.charge.clone(),
-            delete_backups: other.delete_backups,
-            deletion_protection: other.deletion_protection,
-            pause: other.pause.clone(),
-            owner: other.owner.clone(),
-            window: other.window.clone(),
-            auto_patch: other.auto_patch,
-            ..self
-        }
-    }
-
-    /// What one member may keep on disk, in bytes.
-    pub fn disk_limit_bytes(&self) -> u64 {
-        u64::from(self.disk_size_gb) * 1_000_000_000
-    }
-
-    /// The subnet of each wanted member: evenly over the subnets, in order.
-    pub fn slots(&self) -> impl Iterator<Item = &str> {
-        self.subnet_ids.iter().cycle().take(usize::from(self.size)).map(String::as_str)
-    }
-
-    /// What every member is to run with, where they are to trust `trust` ([`crate::status::Rotation::trust`]).
-    pub fn run_config(&self, trust: u32) -> RunConfig {
-        RunConfig {
-            version: self.version.clone(),
-            security: self.security,
-            auto_compaction: self.auto_compaction.clone(),
-            quota_bytes: self.quota_bytes(),
-            resources: self.resources,
-            trust,
-            tuning: self.tuning,
-        }
-    }
-}

@@ -68,7 +68,7 @@ pub struct OperationProgress {
 impl Operation {
     /// The operation that was asked for and is not over.
     pub fn under_way<'a>(instance: &'a Instance, status: &Status) -> Option<&'a Self> {
-        let operation = instance.spec.operation.as_ref()?;
+        let operation = instance.spec.cluster.operation.as_ref()?;
         (operation.generation == instance.generation && status.observed_generation < operation.generation)
             .then_some(operation)
     }

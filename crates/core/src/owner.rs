@@ -16,10 +16,12 @@ pub struct Owner {
 impl Spec {
     /// The resource that would undo the change to `other`, since it describes something that differs there.
     pub fn owner_against(&self, other: &Self) -> Option<&str> {
-        let owner = self.owner.as_ref().filter(|owner| !owner.released)?;
-        let numbers = |spec: &Self| (spec.size, spec.disk_size_gb, spec.deleting, spec.auto_patch);
-        let is_same =
-            numbers(self) == numbers(other) && self.version == other.version && self.subnet_ids == other.subnet_ids;
+        let owner = self.meta.owner.as_ref().filter(|owner| !owner.released)?;
+        let numbers =
+            |spec: &Self| (spec.cluster.size, spec.cluster.disk_size_gb, spec.requests.deleting, spec.meta.auto_patch);
+        let is_same = numbers(self) == numbers(other)
+            && self.cluster.version == other.cluster.version
+            && self.cluster.subnet_ids == other.cluster.subnet_ids;
         (!is_same).then_some(&owner.name)
     }
 }

@@ -30,8 +30,8 @@ pub fn next(
     now: Timestamp,
 ) -> Option<Patch> {
     let spec = &instance.spec;
-    let is_quiet = spec.pause.is_none() && phase(instance, Some(status), None, now) == Phase::Running;
-    if !spec.auto_patch || !is_quiet || !policies.in_window(spec, now) {
+    let is_quiet = spec.meta.pause.is_none() && phase(instance, Some(status), None, now) == Phase::Running;
+    if !spec.meta.auto_patch || !is_quiet || !policies.in_window(spec, now) {
         return None;
     }
     let runs = status.version(spec);
@@ -73,7 +73,8 @@ mod tests {
 
     fn decided(snapshots: &[&Snapshot], change: impl Fn(&mut Instance, &mut Status, &mut Policies)) -> Option<Patch> {
         let (mut instance, mut status, mut policies) = (testing::instance(3), testing::status(3), always_open());
-        (instance.spec.auto_patch, instance.spec.version, status.observed_generation) = (true, version(5, 16), 1);
+        (instance.spec.meta.auto_patch, instance.spec.cluster.version, status.observed_generation) =
+            (true, version(5, 16), 1);
         let kinds = [ConditionKind::MembersHealthy, ConditionKind::EndpointServing];
         status.conditions = kinds.map(|kind| Condition::new(kind, true, "", at(0))).to_vec();
         change(&mut instance, &mut status, &mut policies);
@@ -106,10 +107,13 @@ mod tests {
     #[test]
     fn nothing_is_patched_unasked_paused_unwell_or_outside_its_own_window() {
         let good = [&tested(NOW - 60, true)];
-        assert_eq!(decided(&good, |instance, _, _| instance.spec.auto_patch = false), None);
+        assert_eq!(decided(&good, |instance, _, _| instance.spec.meta.auto_patch = false), None);
         let pause = Pause { since: at(0), note: String::new() };
-        assert_eq!(decided(&good, |instance, _, _| instance.spec.pause = Some(pause.clone())), None);
+        assert_eq!(decided(&good, |instance, _, _| instance.spec.meta.pause = Some(pause.clone())), None);
         assert_eq!(decided(&good, |_, status, _| status.conditions[0].holds = false), None);
-        assert_eq!(decided(&good, |instance, _, _| instance.spec.window = OwnWindow::parse("02:00-05:00").ok()), None);
+        assert_eq!(
+            decided(&good, |instance, _, _| instance.spec.meta.window = OwnWindow::parse("02:00-05:00").ok()),
+            None
+        );
     }
 }

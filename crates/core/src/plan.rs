@@ -43,7 +43,7 @@ pub use self::membership::never_started;
 pub use self::peer_urls::edited;
 pub use self::restart::{LONGEST_BACK_OFF, back_off};
 pub use self::rollback::MOST_QUICK_ENDS;
-pub use self::rules::{RULES, Rule};
+pub use self::rules::{RULES, Rule, Scope};
 pub use self::unresponsive::{is_unresponsive, timeout as unresponsive_timeout};
 use crate::{
     action::Action,
@@ -110,7 +110,7 @@ impl Action {
 
 /// Decides the next step by the first of [`RULES`] that has anything to say.
 pub fn decide(inputs: &Inputs<'_>) -> Decision {
-    for rule in RULES {
+    for rule in RULES.iter().filter(|rule| rule.scope.covers(&inputs.instance.spec.hosting)) {
         if let Some(Plan { step, because }) = (rule.ask)(inputs) {
             let decision = Decision { rule: Some(rule), because, step };
             #[cfg(test)]

@@ -29,7 +29,7 @@ pub struct Policies {
 impl Policies {
     /// Whether upkeep may disturb the clients of an instance now: by its own window, else by the service's.
     pub fn in_window(&self, spec: &Spec, now: Timestamp) -> bool {
-        match &spec.window {
+        match &spec.meta.window {
             Some(own) => own.contains(now),
             None => self.window.as_ref().is_some_and(|window| window.contains(now)),
         }

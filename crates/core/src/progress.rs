@@ -20,7 +20,7 @@ pub fn passed_steps(kind: TaskKind, instance: &Instance, status: &Status, observ
 
 fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Observed) -> bool {
     let all_members = |wanted: &dyn Fn(&ObservedMember) -> bool| observed.members.iter().all(wanted);
-    let version = &instance.spec.version;
+    let version = &instance.spec.cluster.version;
     match step {
         StepName::PrepareEnv => is_placed(instance, status) && observed.credentials,
         StepName::InstallSuit => observed.installed,
@@ -40,7 +40,7 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         StepName::RestoreEtcd => restored(instance, status) || restore::all_have_it(instance, status, observed),
         StepName::CheckEtcd => restored(instance, status),
         StepName::TrustAuthority => {
-            status.rotation.begun >= instance.spec.credentials.rotations && !status.any_to_trust_another()
+            status.rotation.begun >= instance.spec.requests.credentials.rotations && !status.any_to_trust_another()
         }
         StepName::IssueCredentials => observed.issued.handover != Handover::Introduced,
         // The last step of its task: it is passed when nothing is left to do, which the plan tells.
@@ -92,7 +92,7 @@ const PLANNED_PAUSE: SignedDuration = SignedDuration::from_secs(10);
 /// restored or deleted is not expected to serve.
 pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<TaskKind>, now: Timestamp) -> Phase {
     let phase = match (changing, status) {
-        _ if instance.spec.deleting => Phase::Deleting,
+        _ if instance.spec.requests.deleting => Phase::Deleting,
         (Some(TaskKind::DeleteInstance), _) => Phase::Deleting,
         (Some(TaskKind::CreateInstance), _) | (None | Some(TaskKind::CreateSnapshot), None) => Phase::Creating,
         (Some(TaskKind::ResizeInstance), _) => Phase::Resizing,

@@ -169,13 +169,13 @@ impl PrometheusStatus {
 
 /// The Prometheus that the owner wants `instance` to be watched by, where there is one.
 pub fn wanted_by(instance: &Instance) -> Option<&str> {
-    instance.spec.monitor.as_ref().and_then(|monitor| monitor.prometheus.as_deref())
+    instance.spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.as_deref())
 }
 
 /// Whether a Prometheus reads the instance's members through the metrics proxy. It asks them directly where they speak plain
 /// http to everybody, and where an earlier release started one: that one serves metrics at its port for clients alone.
 pub fn is_read_by_proxy(instance: &Instance, status: &Status) -> bool {
-    instance.spec.security.https && status.members.iter().all(|member| member.metrics_socket)
+    instance.spec.cluster.security.https && status.members.iter().all(|member| member.metrics_socket)
 }
 
 /// How far an instance is from being watched by the Prometheus it should be watched by.
@@ -279,7 +279,8 @@ mod tests {
     fn the_condition_reports_a_prometheus_that_is_gone_dead_or_blind() {
         let mut watched = instance(3);
         assert_eq!(condition(&watched, None), None, "nobody asked for one");
-        watched.spec.monitor = Some(crate::instance::MonitorSettings { prometheus: Some("prom-abcd1234".to_owned()) });
+        watched.spec.cluster.monitor =
+            Some(crate::instance::MonitorSettings { prometheus: Some("prom-abcd1234".to_owned()) });
         let holds = |status: Option<PrometheusStatus>| {
             let condition = condition(&watched, status.as_ref()).expect("one is wanted");
             (condition.holds, condition.reason.is_empty())

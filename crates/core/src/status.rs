@@ -348,7 +348,7 @@ impl Status {
 
     /// The restore that was asked for and is not done.
     pub fn restore_under_way<'a>(&self, instance: &'a Instance) -> Option<&'a Restore> {
-        let wanted = instance.spec.restore.as_ref()?;
+        let wanted = instance.spec.requests.restore.as_ref()?;
         let done = self.restored.as_ref().is_some_and(|done| done.id == wanted.id);
         let refused = matches!(&self.restore, RestoreState::Refused(id) if *id == wanted.id);
         (!done && !refused).then_some(wanted)
@@ -357,19 +357,19 @@ impl Status {
     /// The last upgrade, where it was abandoned.
     pub fn abandoned(&self, spec: &Spec) -> Option<&FailedUpgrade> {
         let UpgradeState::Abandoned(failed) = &self.upgrade else { return None };
-        (failed.upgrade == spec.upgrades && failed.version == spec.version).then_some(failed)
+        (failed.upgrade == spec.requests.upgrades && failed.version == spec.cluster.version).then_some(failed)
     }
 
     /// Whether the snapshot is there that the wanted upgrade begins with. One from before an earlier upgrade to the same
     /// version, which was cancelled, lacks what was written since.
     pub fn is_secured(&self, spec: &Spec) -> bool {
         let UpgradeState::Secured(taken) = &self.upgrade else { return false };
-        taken.version == spec.version && taken.upgrade == spec.upgrades
+        taken.version == spec.cluster.version && taken.upgrade == spec.requests.upgrades
     }
 
     /// The version that every member is to run: the wanted one, unless members went back from it.
     pub fn version<'a>(&'a self, spec: &'a Spec) -> &'a EtcdVersion {
-        self.abandoned(spec).and_then(|failed| failed.back_to.as_ref()).unwrap_or(&spec.version)
+        self.abandoned(spec).and_then(|failed| failed.back_to.as_ref()).unwrap_or(&spec.cluster.version)
     }
 
     /// Whether any member was started before the last change of the CAs that members trust.

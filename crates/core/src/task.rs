@@ -181,7 +181,7 @@ impl Task {
     /// A task that has just been accepted; its first step runs.
     pub fn accepted(id: String, kind: TaskKind, instance: &crate::Instance, now: Timestamp) -> Self {
         let operation =
-            instance.spec.operation.as_ref().filter(|operation| operation.generation == instance.generation);
+            instance.spec.cluster.operation.as_ref().filter(|operation| operation.generation == instance.generation);
         let operation = operation.filter(|_| kind.changes_instance()).map(|operation| operation.kind);
         let steps = if operation.is_some() { &[StepName::UpdateEtcd] } else { kind.steps() };
         let steps = steps

@@ -7,7 +7,7 @@ use jiff::Timestamp;
 
 use crate::{
     EtcdVersion, Instance, InstanceId, Status,
-    instance::Spec,
+    instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
     observed::{Observed, ObservedMember, Process},
     plan::{Inputs, Step, decide},
     policies::Policies,
@@ -31,12 +31,16 @@ pub fn instance(size: u8) -> Instance {
         created_at: at(0),
         generation: 1,
         spec: Spec {
-            name: "test".to_owned(),
-            vpc_id: "vpc-abcd1234".to_owned(),
-            service_subnet_id: "subnet-abcd1234".to_owned(),
-            subnet_ids: vec!["subnet-abcd1234".to_owned()],
-            size,
-            ..Spec::new(EtcdVersion::new(3, 5, 16))
+            meta: Meta { name: "test".to_owned(), ..Meta::default() },
+            cluster: ClusterSpec {
+                vpc_id: "vpc-abcd1234".to_owned(),
+                service_subnet_id: "subnet-abcd1234".to_owned(),
+                subnet_ids: vec!["subnet-abcd1234".to_owned()],
+                size,
+                ..ClusterSpec::new(EtcdVersion::new(3, 5, 16))
+            },
+            requests: Requests::default(),
+            hosting: Hosting::Process,
         },
     }
 }

@@ -32,13 +32,13 @@ impl Amounts {
     ) -> Self {
         let spec = &instance.spec;
         let members = status.map_or(0, |status| status.members.len() as u64);
-        let limits = spec.resources.unwrap_or(crate::instance::Resources { cpu: 0, memory_gib: 0 });
+        let limits = spec.cluster.resources.unwrap_or(crate::instance::Resources { cpu: 0, memory_gib: 0 });
         let stored = snapshots.into_iter().filter_map(|snapshot| Some(snapshot.contents.as_ref()?.stored_bytes));
         Self {
             members,
             cpu: members * u64::from(limits.cpu),
             memory_gib: members * u64::from(limits.memory_gib),
-            disk_gb: members * u64::from(spec.disk_size_gb),
+            disk_gb: members * u64::from(spec.cluster.disk_size_gb),
             backup_mb: stored.sum::<u64>().div_ceil(1_000_000),
         }
     }
@@ -123,7 +123,7 @@ mod tests {
         let mut instance = instance(3);
         let without = Amounts::of(&instance, Some(&status(3)), []);
         assert_eq!(without, Amounts { members: 3, disk_gb: 60, ..Amounts::default() });
-        instance.spec.resources = Some(Resources { cpu: 2, memory_gib: 4 });
+        instance.spec.cluster.resources = Some(Resources { cpu: 2, memory_gib: 4 });
         let used = Amounts::of(&instance, Some(&status(3)), [&taken("daily", 1)]);
         assert_eq!((used.cpu, used.memory_gib, used.backup_mb), (6, 12, 1));
         assert_eq!(Amounts::of(&instance, None, []), Amounts::default(), "nothing is there yet");

@@ -2,10 +2,8 @@
 
 use std::{
     collections::BTreeMap,
-    fs,
-    io::{self, Write},
+    fs, io,
     net::SocketAddr,
-    os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -228,37 +226,9 @@ fn read_json<T: for<'de> Deserialize<'de>>(path: &Path) -> io::Result<Option<T>>
     }
 }
 
-/// Replaces a file in one step: a reader sees the old text or the new, never a part. Mode 0600.
-///
-/// `durable`: the new text is on disk when this returns, and not only in the system's memory.
-pub fn write_atomically(path: &Path, bytes: &[u8], durable: bool) -> io::Result<()> {
-    let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
-    let parent = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
-    let mut temporary_name = std::ffi::OsString::from(".");
-    temporary_name.push(name);
-    temporary_name.push(".tmp");
-    let temporary = parent.join(temporary_name);
-    // One that a crash left may carry another mode or owner's text: it is never written over.
-    match fs::remove_file(&temporary) {
-        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-        _ => {}
-    }
-    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    file.write_all(bytes)?;
-    if durable {
-        file.sync_all()?;
-    }
-    fs::rename(&temporary, path)?;
-    if durable {
-        fs::File::open(parent)?.sync_all()?;
-    }
-    Ok(())
-}
-
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use std::os::unix::fs::PermissionsExt;
 
     use super::*;
 
@@ -275,16 +245,5 @@ mod tests {
         assert_eq!(routes.len(), 3);
         assert_eq!(routes["good"], Ok(route));
         assert!(routes["bad"].is_err() && routes["big"].is_err());
-    }
-
-    #[test]
-    fn a_replaced_file_is_private_even_where_a_crash_left_a_public_half() {
-        let dir = tempfile::tempdir().unwrap();
-        fs::write(dir.path().join(".key.tmp"), "half").unwrap();
-        let path = dir.path().join("key");
-        write_atomically(&path, b"whole", true).unwrap();
-        assert_eq!(fs::read(&path).unwrap(), b"whole");
-        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
-        assert!(!dir.path().join(".key.tmp").exists());
     }
 }

@@ -155,7 +155,7 @@ impl Server {
         }
         let path = files::status_path(&self.options.dir);
         let text = serde_json::to_vec_pretty(&status).map_err(std::io::Error::from);
-        let write = move || files::write_atomically(&path, &text?, false);
+        let write = move || cetcd_host::files::write_atomically(&path, &text?, false);
         match tokio::task::spawn_blocking(write).await.map_err(std::io::Error::from).flatten() {
             Ok(()) => self.written = Some(status),
             Err(error) => warn!("cannot write the status in {}: {error}", self.options.dir.display()),

@@ -94,7 +94,7 @@ impl Drop for Endpoint {
 
 fn write_route(dir: &Path, listen: SocketAddr, backends: &[SocketAddr], pause: Option<Pause>) {
     let route = serde_json::to_vec(&Route { pause, ..Route::new(listen, backends.to_vec()) }).unwrap();
-    files::write_atomically(&files::route_path(dir, INSTANCE), &route, false).unwrap();
+    cetcd_host::files::write_atomically(&files::route_path(dir, INSTANCE), &route, false).unwrap();
 }
 
 /// An address that refuses connections and that the system gives to no other process, until one listens there that
@@ -290,7 +290,7 @@ async fn connections_from_before_a_revocation_end_once_they_are_quiet_and_later_
     greeting(&mut busy).await;
     let route = Route { revocations: 1, ..Route::new(endpoint.listen, vec![member.address]) };
     let path = files::route_path(endpoint.dir.path(), INSTANCE);
-    files::write_atomically(&path, &serde_json::to_vec(&route).unwrap(), false).unwrap();
+    cetcd_host::files::write_atomically(&path, &serde_json::to_vec(&route).unwrap(), false).unwrap();
     endpoint.status_where(|status| status.revocations == Some(1)).await;
     // Its greeting is read at the end: that takes 100 ms, in which the busy one would be quiet.
     let mut later = endpoint.connect().await;
@@ -388,7 +388,7 @@ async fn connections_that_are_never_used_keep_no_one_out() {
 async fn the_limit_follows_its_file() {
     let endpoint = Endpoint::start(&[], |_| {}).await;
     let limits = serde_json::to_vec(&files::Limits { connections: 7 }).unwrap();
-    files::write_atomically(&files::limits_path(endpoint.dir.path()), &limits, false).unwrap();
+    cetcd_host::files::write_atomically(&files::limits_path(endpoint.dir.path()), &limits, false).unwrap();
     endpoint.status_where(|status| status.limit == 7).await;
 }
 

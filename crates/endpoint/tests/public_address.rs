@@ -54,7 +54,7 @@ impl World {
 
     fn write(&self) {
         let text = serde_json::to_vec(&self.route).unwrap();
-        files::write_atomically(&files::route_path(self.dir.path(), INSTANCE), &text, false).unwrap();
+        cetcd_host::files::write_atomically(&files::route_path(self.dir.path(), INSTANCE), &text, false).unwrap();
     }
 
     async fn status_where(&self, good: impl Fn(&RouteStatus) -> bool) -> RouteStatus {

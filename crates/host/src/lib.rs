@@ -1,9 +1,10 @@
-//! What this machine tells about its processes, and which of them are ours.
+//! This machine's processes and files.
 //!
 //! Whatever starts a process marks it in its environment, and finds it again by that after a crash. Every search for
 //! processes is made here: the system shows a process that was just started only in part, and one that is overlooked
 //! runs on for good or is started a second time.
 
+pub mod files;
 mod marked;
 mod processes;
 

@@ -159,7 +159,7 @@ impl Monitor {
             let instance = self.view.instance(&id)?.value;
             let status = self.view.status(&id)?;
             // Before it has a cluster there is no member to ask.
-            (status.cluster_id.is_some() && !instance.spec.deleting).then_some((instance, status))
+            (status.cluster_id.is_some() && !instance.spec.requests.deleting).then_some((instance, status))
         });
         let instances: Vec<(Arc<Instance>, Arc<Status>)> = instances.collect();
         let known: BTreeSet<&InstanceId> = instances.iter().map(|(instance, _)| &instance.id).collect();

@@ -6,7 +6,7 @@ use std::{
 };
 
 use cetcd_core::InstanceId;
-use cetcd_runtime::process::Files;
+use cetcd_runtime_process::Files;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 

@@ -9,10 +9,8 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_core::{PrometheusId, observed::Process};
-use cetcd_runtime::{
-    CommandLine, Placement,
-    process::{Services, hold, ports_at},
-};
+use cetcd_runtime::Placement;
+use cetcd_runtime_process::{CommandLine, Services, hold, ports_at};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Value, json};
 use tokio::sync::watch;

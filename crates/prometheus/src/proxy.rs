@@ -8,10 +8,7 @@ use std::{
 
 use cetcd_core::{member::KeyPair, observed::Process};
 use cetcd_metrics_proxy::{CA_FILE, CERTIFICATE_FILE, KEY_FILE, LISTEN_FILE};
-use cetcd_runtime::{
-    CommandLine,
-    process::{Files, Services},
-};
+use cetcd_runtime_process::{CommandLine, Files, Services};
 
 use crate::{Error, Result};
 

@@ -99,15 +99,15 @@ impl Manifests<'_> {
         }
         let mut all = self.routing(heard);
         all.extend(self.keep(self.endpoint(Some(endpoint.ip()))));
-        all.extend(self.keep(self.network_policy(instance.spec.internet.is_some())));
-        let voters = status.members.len().max(instance.spec.size.into());
+        all.extend(self.keep(self.network_policy(instance.spec.cluster.internet.is_some())));
+        let voters = status.members.len().max(instance.spec.cluster.size.into());
         let budget = self.budget(MEMBER, quorum(voters));
         // The budget of a single member would block every drain.
         all.extend(if voters > 1 { self.keep(budget) } else { self.remove(&budget) });
         let public = self.public(self.present.route().and_then(|route| route.public).as_ref());
         if status.public.is_some() {
             all.extend(self.keep(public));
-        } else if instance.spec.internet.is_none() {
+        } else if instance.spec.cluster.internet.is_none() {
             all.extend(self.remove(&public));
         }
         for record in &status.members {

@@ -87,7 +87,7 @@ impl Manifests<'_> {
     }
 
     fn network(&self, instance: &Instance, record: &MemberRecord) -> Option<(&Vpc, &Subnet)> {
-        let vpc = self.options.networks.vpc(&instance.region, &instance.spec.vpc_id)?;
+        let vpc = self.options.networks.vpc(&instance.region, &instance.spec.cluster.vpc_id)?;
         Some((vpc, vpc.subnet(&record.subnet_id)?))
     }
 
@@ -163,7 +163,7 @@ impl Manifests<'_> {
     }
 
     pub fn claim(&self, instance: &Instance, record: &MemberRecord) -> Object {
-        let size = instance.spec.disk_size_gb;
+        let size = instance.spec.cluster.disk_size_gb;
         let class = self
             .network(instance, record)
             .and_then(|(vpc, subnet)| subnet.storage_class.as_ref().or(vpc.storage_class.as_ref()));

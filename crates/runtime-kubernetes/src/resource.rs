@@ -66,11 +66,11 @@ pub async fn run(kubernetes: &Kubernetes, api: &dyn Api) {
 /// The next request that brings an instance to what `spec` describes.
 fn next_request(spec: &Value, instance: &Instance) -> Option<(&'static str, Value)> {
     let has = &instance.spec;
-    let is_version = text(&spec["version"]).parse::<EtcdVersion>().is_ok_and(|version| version == has.version);
+    let is_version = text(&spec["version"]).parse::<EtcdVersion>().is_ok_and(|version| version == has.cluster.version);
     let fields = [
-        ("subnetIds", spec["subnetIds"] == json!(has.subnet_ids), "ModifyEtcdAttribute", "SubnetIds"),
-        ("diskSizeGB", spec["diskSizeGB"] == has.disk_size_gb, "ModifyEtcdSettings", "DiskSize"),
-        ("size", spec["size"] == has.size, "ResizeEtcdInstance", "Size"),
+        ("subnetIds", spec["subnetIds"] == json!(has.cluster.subnet_ids), "ModifyEtcdAttribute", "SubnetIds"),
+        ("diskSizeGB", spec["diskSizeGB"] == has.cluster.disk_size_gb, "ModifyEtcdSettings", "DiskSize"),
+        ("size", spec["size"] == has.cluster.size, "ResizeEtcdInstance", "Size"),
         ("version", is_version, "UpgradeEtcdInstance", "EtcdVersion"),
     ];
     let (field, _, action, parameter) =
@@ -131,15 +131,17 @@ impl Resource<'_> {
         let mut refusal = None;
         let is_idle = ["running", "abnormal"].contains(&text(&shown["Status"]));
         if let Some((action, parameters)) =
-            request.filter(|_| !instance.spec.deleting && (is_idle || self.object.is_terminating()))
+            request.filter(|_| !instance.spec.requests.deleting && (is_idle || self.object.is_terminating()))
         {
             refusal = self.change(action, parameters).await.err();
             if refusal.is_none() {
                 status["phase"] = json!("updating");
             }
-        } else if is_idle && text(&shown["Version"]) != instance.spec.version.to_string() {
-            refusal =
-                Some(format!("the upgrade to {} failed; see `cetcd tasks` for the reason", instance.spec.version));
+        } else if is_idle && text(&shown["Version"]) != instance.spec.cluster.version.to_string() {
+            refusal = Some(format!(
+                "the upgrade to {} failed; see `cetcd tasks` for the reason",
+                instance.spec.cluster.version
+            ));
         }
         if is_idle {
             refusal = refusal.or(self.connect(&instance, about, written).await.err());

@@ -114,7 +114,8 @@ pub enum Error {
 }
 
 impl Error {
-    pub(crate) fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
+    /// Wraps an I/O error with the operation that failed.
+    pub fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let doing = doing.into();
         move |source| Self::Io { doing, source: source.into() }
     }

@@ -2,14 +2,14 @@
 //!
 //! The contract has three parts, which may be of different runtimes: [`Members`] runs members and works on their data
 //! where that is, [`Endpoints`] lets clients in, [`Software`] brings versions of etcd to where members run. Nothing in it
-//! is a path of a member's data or a pid: `docs/adding-a-runtime.md`. [`process`] does it all with processes on this host.
+//! is a path of a member's data or a pid: `docs/adding-a-runtime.md`. The crate `runtime-process` implements it with processes on
+//! this host.
 
 mod endpoints;
 mod error;
 mod fingerprint;
 mod members;
 mod orchestrator;
-pub mod process;
 mod software;
 
 use std::net::SocketAddr;
@@ -24,7 +24,6 @@ pub use self::{
     fingerprint::Fingerprint,
     members::{MemberView, Members, MembersView, NewData, PlainSnapshot, Stop},
     orchestrator::{Layout, Objects, Orchestrated, Orchestrator},
-    process::{CommandLine, Launcher},
     software::Software,
 };
 

@@ -158,7 +158,7 @@ pub struct MemberView {
     pub data: Presence,
     /// The token of the cluster whose data it has, where a restore made that.
     pub restored: Option<String>,
-    /// An earlier release started it, and this one would do so otherwise ([`Launcher::revision`](crate::process::Launcher::revision)).
+    /// An earlier release started it, and this one would do so otherwise.
     pub outdated: bool,
     /// What its process was last started with ([`cetcd_core::instance::RunConfig::line`]).
     pub started_with: Option<String>,

@@ -132,7 +132,7 @@ impl Audit {
             if next.generation < before.generation {
                 self.violation(format!("the generation of {} goes back", next.id));
             }
-            if before.spec.deleting && !next.spec.deleting {
+            if before.spec.requests.deleting && !next.spec.requests.deleting {
                 self.violation(format!("the deletion of {} is taken back", next.id));
             }
         }
@@ -146,7 +146,8 @@ impl Audit {
         if let (None, Some(recovery)) = (before.quorum.recovery(), next.quorum.recovery()) {
             self.check_recovery(id, &before, recovery.from.ordinal, host, now);
         }
-        let source = self.instances.get(id).and_then(|instance| instance.spec.restore.as_ref()).map(|r| &r.source);
+        let source =
+            self.instances.get(id).and_then(|instance| instance.spec.requests.restore.as_ref()).map(|r| &r.source);
         if let (None, Some(_), Some(source)) = (before.restore.under_way(), next.restore.under_way(), source)
             && let Some(cluster) = host.clusters.get(source)
         {
@@ -187,7 +188,7 @@ impl Audit {
     /// A recovery begins where no member serves, and by itself only where none could again; with the best of them.
     fn check_recovery(&mut self, id: &InstanceId, status: &Status, ordinal: u32, host: &Host, now: i64) {
         let seen = host.faulted.get(id) <= host.last_observed.get(id);
-        let asked = self.instances.get(id).is_some_and(|i| i.spec.recovery_asked > status.observed_generation);
+        let asked = self.instances.get(id).is_some_and(|i| i.spec.requests.recovery_asked > status.observed_generation);
         if seen && host.served_when_observed.contains(id) {
             self.violation(format!("{id} goes on by force though it serves"));
         }
@@ -325,7 +326,7 @@ impl Audit {
     fn check_forgotten(&mut self, instance: &Instance, host: &Host) {
         let id = &instance.id;
         let mut found = Vec::new();
-        if !instance.spec.deleting {
+        if !instance.spec.requests.deleting {
             found.push(format!("{id} is forgotten although nobody deleted it"));
         }
         if host.has(id) {

@@ -198,7 +198,8 @@ impl Client {
                 self.send::<api::ResizeEtcdInstance>(request).await
             }
             Change::Upgrade => {
-                let from = self.0.sim.state().audit.instances.get(id).map(|instance| instance.spec.version.clone());
+                let from =
+                    self.0.sim.state().audit.instances.get(id).map(|instance| instance.spec.cluster.version.clone());
                 let [.., newest] = VERSIONS;
                 let next = VERSIONS.into_iter().find(|version| Some(version) > from.as_ref()).unwrap_or(newest);
                 let request = api::UpgradeEtcdInstanceRequest { instance_id, etcd_version: next.to_string() };

@@ -75,7 +75,8 @@ impl Sim {
         for id in &outdated {
             state.host.fault(id);
             let has_data = state.host.of(id).any(|(_, member)| member.has_data());
-            let was_deleted = before.instances.get(id).is_none_or(|instance| instance.spec.deleting && !has_data);
+            let was_deleted =
+                before.instances.get(id).is_none_or(|instance| instance.spec.requests.deleting && !has_data);
             if was_deleted {
                 // What it held is not needed.
                 state.host.clusters.remove(id);
@@ -108,7 +109,7 @@ fn outdated(before: &Audit, after: &Audit) -> BTreeSet<InstanceId> {
             status.members.iter().map(|m| (m.ordinal, m.peer, m.identity.map(|identity| identity.member_id))).collect()
         };
         let status = audit.status.get(id);
-        let instance = audit.instances.get(id).map(|instance| instance.spec.deleting);
+        let instance = audit.instances.get(id).map(|instance| instance.spec.requests.deleting);
         (instance, status.map(|status| (status.cluster_id, of(status))))
     };
     let all: BTreeSet<&InstanceId> = before.instances.keys().chain(after.instances.keys()).collect();

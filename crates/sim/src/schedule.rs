@@ -7,7 +7,7 @@ use std::{
 };
 
 use cetcd_controller::{
-    Metrics, OpenedCertificates, Reconciled, Reconciler, Result, World,
+    CertificateCache, Metrics, Reconciled, Reconciler, Result, World,
     backups::{BackupController, BackupOutcome},
 };
 use cetcd_core::{
@@ -143,7 +143,7 @@ impl Schedule {
         self.backup_controllers.clear();
         self.calls.clear();
         self.client = None;
-        self.world.certificates = OpenedCertificates::default();
+        self.world.certificates = CertificateCache::default();
         self.crashes += 1;
         let mut state = self.sim.state();
         state.gate.crashed = false;

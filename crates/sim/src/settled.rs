@@ -43,7 +43,7 @@ impl State {
         if self.outdated.contains(id) {
             return None;
         }
-        if instance.spec.deleting {
+        if instance.spec.requests.deleting {
             return Some("is not gone".to_owned());
         }
         let Some(status) = self.audit.status.get(id) else { return Some("has no status".to_owned()) };
@@ -67,11 +67,14 @@ impl State {
             return None;
         }
         let slots = slots(instance, status);
-        if !slots.missing.is_empty() || !slots.surplus.is_empty() || served.len() < usize::from(instance.spec.size) {
+        if !slots.missing.is_empty()
+            || !slots.surplus.is_empty()
+            || served.len() < usize::from(instance.spec.cluster.size)
+        {
             return Some(format!("is served by members {served:?} only, of {:?}", status.members));
         }
         let voters = self.host.clusters.get(id).map_or(0, Cluster::voters);
-        if voters != usize::from(instance.spec.size) {
+        if voters != usize::from(instance.spec.cluster.size) {
             return Some(format!("has {voters} voters"));
         }
         let is_right = |listed: &Listed| status.members.iter().any(|record| listed.urls == [record.peer]);
@@ -148,7 +151,7 @@ impl State {
     }
 
     fn auth_is_not_as_wanted(&self, id: &InstanceId) -> Option<String> {
-        let (wanted, cluster) = (self.audit.instances.get(id)?.spec.auth, self.host.clusters.get(id)?);
+        let (wanted, cluster) = (self.audit.instances.get(id)?.spec.cluster.auth, self.host.clusters.get(id)?);
         // What was turned off once stays as people turn it by hand later.
         let by_hand = self.faults.of(Fault::AuthTurned) > 0;
         if (wanted.enabled == Some(true) && !cluster.auth)

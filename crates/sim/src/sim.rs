@@ -6,7 +6,7 @@ use std::{
 };
 
 use cetcd_controller::{
-    OpenedCertificates, Refreshes, TaskMetrics, World,
+    CertificateCache, Refreshes, TaskMetrics, World,
     backups::{BackupMetrics, Slots},
 };
 use cetcd_core::{InstanceId, network::Networks, policies::Policies};
@@ -162,7 +162,7 @@ impl Sim {
             leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
             admin: Arc::new(fakes::SimEtcd(self.clone())),
             issuer: Arc::new(fakes::SimIssuer(self.clone())),
-            certificates: OpenedCertificates::default(),
+            certificates: CertificateCache::default(),
             clock: Arc::new(fakes::SimClock(self.clone())),
             entropy: Arc::new(fakes::SimEntropy(self.clone())),
             backups: Arc::new(fakes::SimBackups(self.clone())),
@@ -276,7 +276,7 @@ impl State {
     pub fn is_restoring(&self, id: &InstanceId) -> bool {
         let (instance, status) = (self.audit.instances.get(id), self.audit.status.get(id));
         let (Some(instance), Some(status)) = (instance, status) else {
-            return instance.is_some_and(|instance| instance.spec.restore.is_some());
+            return instance.is_some_and(|instance| instance.spec.requests.restore.is_some());
         };
         status.restore_under_way(instance).is_some()
     }
@@ -288,6 +288,6 @@ impl State {
     }
 
     pub fn is_deleting(&self, id: &InstanceId) -> bool {
-        self.audit.instances.get(id).is_some_and(|instance| instance.spec.deleting)
+        self.audit.instances.get(id).is_some_and(|instance| instance.spec.requests.deleting)
     }
 }

@@ -62,7 +62,7 @@ impl Scenario {
         let since = self.let_lease_expire()?;
         self.through_a_storm("the instance is deleted", |state, id| {
             let instance = state.audit.instances.get(id);
-            if instance.is_some_and(|instance| !instance.spec.deleting) {
+            if instance.is_some_and(|instance| !instance.spec.requests.deleting) {
                 return Ok(false);
             }
             if state.clock().duration_since(since) < KEPT_AFTER_EXPIRY {
@@ -89,7 +89,8 @@ impl Scenario {
     /// The upgrade starts only in the maintenance window, and only after a snapshot has passed its restore test.
     fn patch(&mut self) -> Result<(), String> {
         self.ask(&Change::AutoPatch)?;
-        let is_unpatched = |state: &State, id: &InstanceId| Ok::<_, String>(instance(state, id)?.spec.upgrades == 0);
+        let is_unpatched =
+            |state: &State, id: &InstanceId| Ok::<_, String>(instance(state, id)?.spec.requests.upgrades == 0);
         let later = self.sim.state().now + 3 * EVERY;
         self.until("time has passed outside the window", |state, id| {
             let is_early = !is_unpatched(state, id)? && !Window::default().contains(state.clock());
@@ -102,7 +103,7 @@ impl Scenario {
             if !is_unpatched(state, id)? && !state.audit.snapshots.values().any(Snapshot::is_verified) {
                 return Err("the upgrade starts without a tested snapshot".to_owned());
             }
-            Ok(instance(state, id)?.spec.version == VERSIONS[2] && state.unsettled(id).is_none())
+            Ok(instance(state, id)?.spec.cluster.version == VERSIONS[2] && state.unsettled(id).is_none())
         })
     }
 
@@ -161,6 +162,6 @@ impl Scenario {
 }
 
 fn instance<'a>(state: &'a State, id: &InstanceId) -> Result<&'a Instance, String> {
-    let kept = state.audit.instances.get(id).filter(|instance| !instance.spec.deleting);
+    let kept = state.audit.instances.get(id).filter(|instance| !instance.spec.requests.deleting);
     kept.ok_or_else(|| "an instance that is paid for is deleted".to_owned())
 }

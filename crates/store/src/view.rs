@@ -392,7 +392,7 @@ impl View {
     pub fn watched_by(&self, id: &PrometheusId) -> Vec<(Arc<Instance>, Option<Arc<Status>>)> {
         let tables = self.read();
         let all = tables.instances.values().map(|record| &record.value);
-        all.filter(|instance| wanted_by(instance) == Some(id.as_str()) && !instance.spec.deleting)
+        all.filter(|instance| wanted_by(instance) == Some(id.as_str()) && !instance.spec.requests.deleting)
             .map(|instance| (Arc::clone(instance), tables.shown(&instance.id)))
             .collect()
     }

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use cetcd_core::{
     Event, Instance, InstanceId, Task,
     event::EventKind,
-    instance::{BackupSettings, Spec},
+    instance::{BackupSettings, ClusterSpec, Hosting, Meta, Requests, Spec},
     task::TaskKind,
 };
 use cetcd_store::{
@@ -25,11 +25,15 @@ fn instance(id: &str, account: &str, second: i64) -> Instance {
         created_at: Timestamp::from_second(second).unwrap(),
         generation: 1,
         spec: Spec {
-            name: "test".to_owned(),
-            vpc_id: "vpc-abcd1234".to_owned(),
-            service_subnet_id: "subnet-abcd1234".to_owned(),
-            subnet_ids: vec!["subnet-abcd1234".to_owned()],
-            ..Spec::new("v3.5.16".parse().unwrap())
+            meta: Meta { name: "test".to_owned(), ..Meta::default() },
+            cluster: ClusterSpec {
+                vpc_id: "vpc-abcd1234".to_owned(),
+                service_subnet_id: "subnet-abcd1234".to_owned(),
+                subnet_ids: vec!["subnet-abcd1234".to_owned()],
+                ..ClusterSpec::new("v3.5.16".parse().unwrap())
+            },
+            requests: Requests::default(),
+            hosting: Hosting::Process,
         },
     }
 }

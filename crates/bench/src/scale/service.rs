@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use cetcd_controller::{
-    Controller, Metrics, OpenedCertificates, Options, PkiIssuer, Refreshes, TaskMetrics, World,
+    CertificateCache, Controller, Metrics, Options, PkiIssuer, Refreshes, TaskMetrics, World,
     backups::{BackupMetrics, Slots},
 };
 use cetcd_core::{Entropy, InstanceId, clock::SystemClock, network::Networks, policies::Policies};
@@ -88,7 +88,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
         admin: Arc::clone(&etcd) as _,
         issuer: Arc::new(PkiIssuer::default()),
-        certificates: OpenedCertificates::default(),
+        certificates: CertificateCache::default(),
         clock: Arc::clone(&clock) as _,
         entropy: Arc::new(SystemEntropy),
         backups: Arc::new(Storage),

@@ -55,13 +55,13 @@ async fn passwords(world: &World, subject: &Subject<'_>) -> Result<RootPasswords
 }
 
 fn wanted<'a>(subject: &Subject<'_>, passwords: &'a RootPasswords) -> Result<&'a str> {
-    required(passwords.of_generation(subject.instance.value.spec.auth.password_generation), PASSWORD)
+    required(passwords.of_generation(subject.instance.value.spec.cluster.auth.password_generation), PASSWORD)
 }
 
 async fn record(world: &World, subject: &Subject<'_>) -> Result<()> {
     let mut status = subject.status.value.clone();
     let cluster_id = required(status.cluster_id, "the cluster's ID")?;
-    let generation = subject.instance.value.spec.auth.password_generation;
+    let generation = subject.instance.value.spec.cluster.auth.password_generation;
     let applied = Some(AppliedPassword { cluster_id, generation });
     status.root_password = applied;
     write_status(world, subject, &status).await

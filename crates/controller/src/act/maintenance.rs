@@ -18,7 +18,7 @@ use crate::{
 /// Takes a snapshot to where all backups go, and records that it is there. A try that was cut off is found by its name
 /// and goes on. Members that could not start as the new version with the log that they have are made to forget it.
 pub(super) async fn take_upgrade_snapshot(world: &World, subject: &Subject<'_>) -> Result<()> {
-    let (instance, version) = (&subject.instance.value, subject.instance.value.spec.version.clone());
+    let (instance, version) = (&subject.instance.value, subject.instance.value.spec.cluster.version.clone());
     let snapshot = snapshot_for_change(world, subject, Origin::BeforeUpgrade { version: version.clone() }).await?;
     let members = &subject.status.value.members;
     if members.iter().any(|record| must_age(&record.run.version, &version)) {
@@ -29,7 +29,7 @@ pub(super) async fn take_upgrade_snapshot(world: &World, subject: &Subject<'_>) 
     let mut status = subject.status.value.clone();
     status.upgrade = UpgradeState::Secured(UpgradeSnapshot {
         version,
-        upgrade: instance.spec.upgrades,
+        upgrade: instance.spec.requests.upgrades,
         name: snapshot.name.clone(),
         bytes: snapshot.contents.as_ref().map_or(0, |contents| contents.bytes),
         taken_at: snapshot.taken_at(),
@@ -44,7 +44,7 @@ pub(super) async fn snapshot_for_change(world: &World, subject: &Subject<'_>, or
     let key = records::snapshot_key(&instance.id, &name);
     let present: Option<Record<Snapshot>> = records::get(world.store.as_ref(), &key).await?;
     let bucket = || async {
-        if instance.spec.backup.cos_bucket_name.is_none() {
+        if instance.spec.cluster.backup.cos_bucket_name.is_none() {
             return Ok::<_, Error>(None);
         }
         let policies = records::policies(world.store.as_ref(), &instance.id).await?;

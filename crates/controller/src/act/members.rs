@@ -136,7 +136,7 @@ pub(super) async fn abandon_upgrade(
     let instance = &subject.instance.value;
     let name = instance.id.member_name(ordinal);
     let mut status = subject.status.value.clone();
-    let (upgrade, version) = (instance.spec.upgrades, instance.spec.version.clone());
+    let (upgrade, version) = (instance.spec.requests.upgrades, instance.spec.cluster.version.clone());
     let record = status.members.iter_mut().find(|member| member.ordinal == ordinal);
     let record = required(record, &name)?;
     let outcome = match back_to {

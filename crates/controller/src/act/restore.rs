@@ -61,7 +61,7 @@ pub(super) async fn release(
 
 /// Releases the snapshot of a restore that had begun when another restore replaced it.
 pub(super) async fn release_replaced(world: &World, subject: &Subject<'_>) -> Result<()> {
-    let wanted = subject.instance.value.spec.restore.as_ref().map(|restore| &restore.id);
+    let wanted = subject.instance.value.spec.requests.restore.as_ref().map(|restore| &restore.id);
     let replaced = subject.status.value.restore.under_way().filter(|begun| Some(&begun.id) != wanted);
     let Some(Restoring { id, snapshot: Some(held), .. }) = replaced else { return Ok(()) };
     let key = records::snapshot_key(&held.instance, &held.name);

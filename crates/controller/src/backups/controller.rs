@@ -401,7 +401,7 @@ fn goes_before_a_restore_test(next: &Next, seen: &Records) -> bool {
 
 /// Whether snapshots can be asked of the instance's cluster.
 fn is_ready(instance: &Instance, status: &Status) -> bool {
-    !instance.spec.deleting && status.restore_under_way(instance).is_none()
+    !instance.spec.requests.deleting && status.restore_under_way(instance).is_none()
 }
 
 fn named<'a>(seen: &'a Records, name: &str) -> Result<&'a Record<Snapshot>> {

@@ -58,7 +58,7 @@ impl StorageProbe {
     /// Probes the buckets in use that are not known to be `working`.
     async fn probe(&self, working: &mut BTreeSet<Option<String>>) {
         let mut buckets = BTreeSet::from([None]);
-        for instance in self.view.instances_where(|instance| !instance.spec.deleting) {
+        for instance in self.view.instances_where(|instance| !instance.spec.requests.deleting) {
             buckets.extend(buckets_in_use(&instance, &self.view.policies_of(&instance.id)));
         }
         let due: Vec<Option<String>> = buckets.difference(working).cloned().collect();

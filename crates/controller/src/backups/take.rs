@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use zeroize::Zeroizing;
 
 use super::{BackupError, Cause, Source, Taken};
-use crate::{Error, Result, World, observe::target, opened::Certificates};
+use crate::{Error, Result, World, certificate_cache::Certificates, observe::target};
 
 /// How often the outcome of a try is written again that lost a race to another writer of its record.
 const ATTEMPTS: usize = 8;

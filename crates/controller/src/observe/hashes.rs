@@ -9,7 +9,7 @@ use cetcd_etcd::admin::Target;
 use futures::future::join_all;
 
 use super::target;
-use crate::{World, opened::Certificates};
+use crate::{World, certificate_cache::Certificates};
 
 /// The hashes of the keys of all voters that serve, at the revision that all of them have. A member that does not tell
 /// is left out.

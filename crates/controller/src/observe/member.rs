@@ -13,7 +13,7 @@ use cetcd_etcd::admin::Target;
 use cetcd_runtime::MemberView;
 
 use super::{is_not_root, target};
-use crate::{World, opened::Certificates};
+use crate::{World, certificate_cache::Certificates};
 
 /// How long a member may take to answer when its leader has just ended. An election takes a second or two, and the leader can
 /// be restarted meanwhile. See `docs/design/membership.md#restarting-failed-members`.
@@ -44,7 +44,7 @@ pub(super) async fn observe(
     let is_cut_off = view.is_some() && process == Process::Unknown;
     let health = match status.member(ordinal) {
         // A member of an instance that goes away is not asked: its answer would change nothing.
-        Some(record) if process.may_run() && !instance.spec.deleting => {
+        Some(record) if process.may_run() && !instance.spec.requests.deleting => {
             match target(instance, record.client, certificates.as_deref()) {
                 Some(target) => match probe(world, &target, is_electing || is_cut_off).await {
                     Ok(serving) => Health::Serving(serving),

@@ -41,7 +41,7 @@ async fn job(
     proxy: Option<&MetricsProxy>,
 ) -> Result<Option<Job>> {
     let id = instance.id.clone();
-    if !instance.spec.security.https {
+    if !instance.spec.cluster.security.https {
         return Ok(Some(Job { instance: id, tls: None }));
     }
     let (authority, ca, common_name) = if is_read_by_proxy(instance, status) {

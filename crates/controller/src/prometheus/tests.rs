@@ -12,7 +12,7 @@ use async_trait::async_trait;
 use cetcd_core::{
     Instance, InstanceId, Status,
     clock::SystemClock,
-    instance::{MonitorSettings, Spec},
+    instance::{ClusterSpec, Hosting, Meta, MonitorSettings, Requests, Spec},
     member::KeyPair,
     prometheus::{Prometheus, PrometheusPhase, PrometheusStatus},
     status::MemberRecord,
@@ -28,7 +28,7 @@ use cetcd_store::{
 use tokio::sync::watch;
 
 use super::*;
-use crate::{Facts, PkiIssuer, Request, served::tests::record};
+use crate::{Facts, PkiIssuer, Request, last_served::tests::record};
 
 const OURS: &str = "prom-abcd1234";
 
@@ -257,22 +257,26 @@ fn instance(account: &str, prometheus: Option<&str>) -> Instance {
         created_at: jiff::Timestamp::UNIX_EPOCH,
         generation: 1,
         spec: Spec {
-            name: "test".to_owned(),
-            vpc_id: "vpc-abcd1234".to_owned(),
-            service_subnet_id: "subnet-abcd1234".to_owned(),
-            subnet_ids: vec!["subnet-abcd1234".to_owned()],
-            monitor: prometheus.map(|id| MonitorSettings { prometheus: Some(id.to_owned()) }),
-            ..Spec::new(cetcd_core::EtcdVersion::new(3, 5, 16))
+            meta: Meta { name: "test".to_owned(), ..Meta::default() },
+            cluster: ClusterSpec {
+                vpc_id: "vpc-abcd1234".to_owned(),
+                service_subnet_id: "subnet-abcd1234".to_owned(),
+                subnet_ids: vec!["subnet-abcd1234".to_owned()],
+                monitor: prometheus.map(|id| MonitorSettings { prometheus: Some(id.to_owned()) }),
+                ..ClusterSpec::new(cetcd_core::EtcdVersion::new(3, 5, 16))
+            },
+            requests: Requests::default(),
+            hosting: Hosting::Process,
         },
     }
 }
 
 /// Only its addresses are asked for.
 async fn endpoints(root: &std::path::Path) -> Arc<dyn Endpoints> {
-    let command = cetcd_runtime::CommandLine { program: "/bin/true".into(), arguments: Vec::new() };
-    let mut options = cetcd_runtime::process::Options::new(root, cetcd_core::network::Networks::default());
-    options.addresses = cetcd_runtime::process::AddressMode::Ports;
-    cetcd_runtime::process::ProcessEndpoints::open(options, command).await.unwrap()
+    let command = cetcd_runtime_process::CommandLine { program: "/bin/true".into(), arguments: Vec::new() };
+    let mut options = cetcd_runtime_process::Options::new(root, cetcd_core::network::Networks::default());
+    options.addresses = cetcd_runtime_process::AddressMode::Ports;
+    cetcd_runtime_process::ProcessEndpoints::open(options, command).await.unwrap()
 }
 
 #[tokio::test]
@@ -360,7 +364,7 @@ async fn what_is_detached_or_going_or_of_another_account_has_no_job() {
     bench.watched().await;
     let mut controller = PrometheusController::new(bench.world.clone(), prom());
     let mut going = instance("1", Some(OURS));
-    going.spec.deleting = true;
+    going.spec.requests.deleting = true;
     for other in [instance("1", None), going, instance("2", Some(OURS))] {
         bench.write(Txn::new().then(records::put_instance(&instance("1", Some(OURS))))).await;
         bench.reconciliations(&mut controller).await;

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::{
     EtcdVersion,
-    instance::{AutoCompaction, Resources, Security, Spec},
+    instance::{AutoCompaction, ClusterSpec, Hosting, Meta, Requests, Resources, Security, Spec},
     tuning::Tuning,
 };
 
@@ -32,37 +32,41 @@ impl Outline {
     /// The outline of an instance with this desired state.
     pub fn of(spec: &Spec) -> Self {
         Self {
-            name: spec.name.clone(),
-            vpc_id: spec.vpc_id.clone(),
-            service_subnet_id: spec.service_subnet_id.clone(),
-            subnet_ids: spec.subnet_ids.clone(),
-            size: spec.size,
-            disk_size_gb: spec.disk_size_gb,
-            security: spec.security,
-            auto_compaction: spec.auto_compaction.clone(),
-            custom_domains: spec.custom_domains.clone(),
-            custom_ips: spec.custom_ips.clone(),
-            tuning: spec.tuning,
-            resources: spec.resources,
+            name: spec.meta.name.clone(),
+            vpc_id: spec.cluster.vpc_id.clone(),
+            service_subnet_id: spec.cluster.service_subnet_id.clone(),
+            subnet_ids: spec.cluster.subnet_ids.clone(),
+            size: spec.cluster.size,
+            disk_size_gb: spec.cluster.disk_size_gb,
+            security: spec.cluster.security,
+            auto_compaction: spec.cluster.auto_compaction.clone(),
+            custom_domains: spec.cluster.custom_domains.clone(),
+            custom_ips: spec.cluster.custom_ips.clone(),
+            tuning: spec.cluster.tuning,
+            resources: spec.cluster.resources,
         }
     }
 
     /// A desired state with this outline, and defaults for everything else.
     pub fn into_spec(self, version: EtcdVersion) -> Spec {
         Spec {
-            name: self.name,
-            vpc_id: self.vpc_id,
-            service_subnet_id: self.service_subnet_id,
-            subnet_ids: self.subnet_ids,
-            size: self.size,
-            disk_size_gb: self.disk_size_gb,
-            security: self.security,
-            auto_compaction: self.auto_compaction,
-            custom_domains: self.custom_domains,
-            custom_ips: self.custom_ips,
-            tuning: self.tuning,
-            resources: self.resources,
-            ..Spec::new(version)
+            meta: Meta { name: self.name, ..Meta::default() },
+            cluster: ClusterSpec {
+                vpc_id: self.vpc_id,
+                service_subnet_id: self.service_subnet_id,
+                subnet_ids: self.subnet_ids,
+                size: self.size,
+                disk_size_gb: self.disk_size_gb,
+                security: self.security,
+                auto_compaction: self.auto_compaction,
+                custom_domains: self.custom_domains,
+                custom_ips: self.custom_ips,
+                tuning: self.tuning,
+                resources: self.resources,
+                ..ClusterSpec::new(version)
+            },
+            requests: Requests::default(),
+            hosting: Hosting::Process,
         }
     }
 

@@ -230,7 +230,7 @@ impl Snapshot {
                 let short: String = restore.id.chars().take(8).collect();
                 format!("before-restore-{short}")
             }
-            None => format!("before-{}-{}", instance.spec.version, instance.generation),
+            None => format!("before-{}-{}", instance.spec.cluster.version, instance.generation),
         }
     }
 

@@ -54,7 +54,7 @@ pub fn is_bucket_name(name: &str) -> bool {
 /// The bucket for manual snapshots and for those taken before a change. A bucket named at creation follows the default
 /// policy, because that is the only place where a wrong name can be corrected.
 pub fn bucket_for_requests(instance: &Instance, policies: &[impl Borrow<Policy>]) -> Option<String> {
-    let at_creation = instance.spec.backup.cos_bucket_name.as_ref()?;
+    let at_creation = instance.spec.cluster.backup.cos_bucket_name.as_ref()?;
     match policies.iter().map(Borrow::borrow).find(|policy| policy.name == DEFAULT_POLICY) {
         Some(policy) => policy.settings.cos_bucket_name.clone(),
         None => Some(at_creation.clone()),
@@ -75,7 +75,7 @@ mod tests {
     #[test]
     fn correcting_the_default_policy_corrects_manual_snapshots() {
         let mut instance = instance(1);
-        instance.spec.backup.cos_bucket_name = Some("My Bucket".to_owned());
+        instance.spec.cluster.backup.cos_bucket_name = Some("My Bucket".to_owned());
         let mut corrected = policy(DEFAULT_POLICY, 3600, 3);
         corrected.settings.cos_bucket_name = Some("my-bucket".to_owned());
         assert_eq!(buckets_in_use(&instance, &[corrected]), BTreeSet::from([Some("my-bucket".to_owned())]));

@@ -6,7 +6,7 @@ use crate::{Instance, Status, observed::Observed};
 
 /// Turns authentication on or off, or gives root the password. Every member serves when this is asked.
 pub(super) fn converge(inputs: &Inputs<'_>) -> Option<Plan> {
-    let auth = inputs.instance.spec.auth;
+    let auth = inputs.instance.spec.cluster.auth;
     let wanted = auth.wanted(inputs.status.observed_generation);
     if wanted.is_none() && auth.password_generation == 0 {
         return None;
@@ -34,14 +34,14 @@ pub(super) fn guard(inputs: &Inputs<'_>) -> Option<Plan> {
 
 /// Whether root has the password that the owner gave last, as far as is recorded; true where he gave none.
 fn is_given(instance: &Instance, status: &Status) -> bool {
-    let generation = instance.spec.auth.password_generation;
+    let generation = instance.spec.cluster.auth.password_generation;
     generation == 0
         || status.root_password.is_some_and(|p| Some(p.cluster_id) == status.cluster_id && p.generation == generation)
 }
 
 /// Whether authentication is as the owner wants it.
 pub fn auth_is_as_wanted(instance: &Instance, status: &Status, observed: &Observed) -> bool {
-    let auth = instance.spec.auth;
+    let auth = instance.spec.cluster.auth;
     let wanted = auth.wanted(status.observed_generation);
     match observed.auth {
         _ if wanted.is_none() && auth.password_generation == 0 => true,

@@ -52,7 +52,7 @@ pub(super) fn end_connections(inputs: &Inputs<'_>) -> Option<Plan> {
 pub(super) fn part_peers(inputs: &Inputs<'_>) -> Option<Plan> {
     let (issued, begun) = (&inputs.observed.issued, inputs.status.rotation.begun);
     // The rotation that is asked for does it too.
-    let due = issued.peers_trust_clients && inputs.instance.spec.credentials.rotations <= begun;
+    let due = issued.peers_trust_clients && inputs.instance.spec.requests.credentials.rotations <= begun;
     (due && issued.handover == Handover::None && inputs.may_refresh)
         .then(|| Action::ChangeAuthority { to: Handover::PeersIntroduced }.because(Fact::PeersShareAuthority))
 }
@@ -61,7 +61,7 @@ pub(super) fn part_peers(inputs: &Inputs<'_>) -> Option<Plan> {
 /// what is wanted when this is asked, so that each step stands on the one before.
 pub(super) fn change_authority(inputs: &Inputs<'_>) -> Option<Plan> {
     let (issued, wanted, rotation) =
-        (&inputs.observed.issued, &inputs.instance.spec.credentials, &inputs.status.rotation);
+        (&inputs.observed.issued, &inputs.instance.spec.requests.credentials, &inputs.status.rotation);
     let to = match issued.handover {
         Handover::None if wanted.rotations > rotation.begun || issued.authority_is_due(inputs.now) => {
             Handover::Introduced
@@ -78,7 +78,7 @@ pub(super) fn change_authority(inputs: &Inputs<'_>) -> Option<Plan> {
 
 /// Whether the former CA has been good for long enough, or will not be much longer.
 fn is_over(inputs: &Inputs<'_>) -> bool {
-    let (wanted, rotation) = (&inputs.instance.spec.credentials, &inputs.status.rotation);
+    let (wanted, rotation) = (&inputs.instance.spec.requests.credentials, &inputs.status.rotation);
     let until = rotation.overlap_since.map(|since| overlap_end(since, wanted.overlap_seconds));
     wanted.end_overlap == rotation.trust
         || until.is_none_or(|until| inputs.now >= until)

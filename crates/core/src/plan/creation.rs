@@ -5,7 +5,7 @@ use crate::{Instance, Status, membership::founded_cluster, slots::slots};
 
 /// Nothing that serves a client or runs may be left when its data goes, and nothing at all when the records go.
 pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
-    if !inputs.instance.spec.deleting {
+    if !inputs.instance.spec.requests.deleting {
         return None;
     }
     let observed = inputs.observed;

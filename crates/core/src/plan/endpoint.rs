@@ -27,7 +27,7 @@ pub(super) fn reopen(inputs: &Inputs<'_>) -> Option<Plan> {
 /// Whether clients may be let in. A cluster that was just made or restored may let in everybody where its owner wants
 /// authentication, which then comes first. An endpoint that is open stays open.
 fn may_open(inputs: &Inputs<'_>) -> bool {
-    let is_wanted = inputs.instance.spec.auth.enabled == Some(true);
+    let is_wanted = inputs.instance.spec.cluster.auth.enabled == Some(true);
     let was_on = inputs.status.root_password.is_some_and(|applied| applied.cluster_id == inputs.cluster_id());
     inputs.observed.endpoint.routed
         || !is_wanted

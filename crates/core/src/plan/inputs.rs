@@ -46,7 +46,7 @@ impl<'a> Inputs<'a> {
 
     /// The pause that is in force. It does not keep an instance open whose lease has ended.
     pub fn pause(&self) -> Option<&'a Pause> {
-        self.instance.spec.pause.as_ref().filter(|_| self.isolated().is_none())
+        self.instance.spec.meta.pause.as_ref().filter(|_| self.isolated().is_none())
     }
 
     /// Whether a person asked for this to be done to the member, and it was not yet.
@@ -57,7 +57,7 @@ impl<'a> Inputs<'a> {
 
     /// When the lease ended, where no client is let in since.
     pub fn isolated(&self) -> Option<Timestamp> {
-        let lease = self.instance.spec.charge.lease(self.instance.created_at, self.now)?;
+        let lease = self.instance.spec.meta.charge.lease(self.instance.created_at, self.now)?;
         (self.policies.isolate_expired && lease.ends <= self.now).then_some(lease.ends)
     }
 

@@ -11,7 +11,7 @@ use crate::{
 /// What the endpoint is to do at the public address now; nothing where absent. It has to do with safety, not with
 /// health: it is asked whenever the endpoint is, before all that changes.
 pub(super) fn route(inputs: &Inputs<'_>) -> Option<PublicRoute> {
-    let wanted = inputs.instance.spec.internet.as_ref().filter(|_| inputs.isolated().is_none())?;
+    let wanted = inputs.instance.spec.cluster.internet.as_ref().filter(|_| inputs.isolated().is_none())?;
     let listen = inputs.status.public.as_ref()?.listen;
     let seen = inputs.observed.endpoint.public.as_ref();
     let is_open = seen.is_some_and(|public| public.route.listen == listen);
@@ -22,7 +22,7 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Option<PublicRoute> {
 
 /// Reserves a public address, or gives it back, and waits until clients were let in there once.
 pub(super) fn settle(inputs: &Inputs<'_>) -> Option<Plan> {
-    match (&inputs.instance.spec.internet, &inputs.status.public) {
+    match (&inputs.instance.spec.cluster.internet, &inputs.status.public) {
         (Some(_), None) => Some(Action::ReservePublicAddress.because(Fact::PublicAddressMissing)),
         // The endpoint has closed it by now, or there would be something else to do.
         (None, Some(_)) => Some(Action::FreePublicAddress.because(Fact::PublicAddressNotNeeded)),
@@ -51,12 +51,13 @@ pub fn not_public(instance: &Instance, observed: &Observed) -> Reason {
 /// Whether every client needs credentials now. A restored snapshot may bring back a time without passwords.
 /// What cannot be asked does not close what is open.
 fn is_guarded(instance: &Instance, observed: &Observed, is_open: bool) -> bool {
-    has_certificates(instance.spec.security) || observed.auth.unwrap_or(is_open)
+    has_certificates(instance.spec.cluster.security) || observed.auth.unwrap_or(is_open)
 }
 
 /// Whether clients that verify the server would accept it, as far as members that run can tell.
 fn presents_its_name(instance: &Instance, observed: &Observed) -> bool {
     let mut running = observed.members.iter().filter(|member| member.process == Process::Running);
     let mut leaves = observed.issued.leaves.iter();
-    !instance.spec.security.https || (running.all(|m| m.presents == OnDisk::Same) && leaves.all(|leaf| leaf.named))
+    !instance.spec.cluster.security.https
+        || (running.all(|m| m.presents == OnDisk::Same) && leaves.all(|leaf| leaf.named))
 }

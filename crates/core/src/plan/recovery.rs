@@ -84,7 +84,7 @@ fn gone(ordinal: u32) -> Plan {
 /// Begins a recovery, where no member has served for a while and it is desired: by policy only where no restart can help,
 /// on request wherever a member is left. Dead members have been restarted when this is asked.
 pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
-    let asked = inputs.instance.spec.recovery_asked > inputs.status.observed_generation;
+    let asked = inputs.instance.spec.requests.recovery_asked > inputs.status.observed_generation;
     // From an earlier observation: one alone may be of a moment between two leaders.
     inputs.status.quorum.loss()?;
     let loss = recovery::assess(inputs.status, inputs.observed, inputs.now)?;

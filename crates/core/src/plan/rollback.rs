@@ -15,11 +15,11 @@ pub(super) fn abandon(inputs: &Inputs<'_>) -> Option<Plan> {
         return None;
     }
     let (record, former) = inputs.observed_members().find_map(|(record, member)| {
-        let former = record.moved_from.as_ref().filter(|former| **former < spec.version)?;
-        (record.run.version == spec.version && has_failed(inputs, record, member)).then_some((record, former))
+        let former = record.moved_from.as_ref().filter(|former| **former < spec.cluster.version)?;
+        (record.run.version == spec.cluster.version && has_failed(inputs, record, member)).then_some((record, former))
     })?;
     let back_to = goes_back(inputs, record, former).then(|| former.clone());
-    let failed = Fact::DoesNotServeWith { ordinal: record.ordinal, version: spec.version.clone() };
+    let failed = Fact::DoesNotServeWith { ordinal: record.ordinal, version: spec.cluster.version.clone() };
     let because = inputs.why_down(&[record.ordinal]).and(failed);
     Some(Action::AbandonUpgrade { ordinal: record.ordinal, back_to }.because(because))
 }

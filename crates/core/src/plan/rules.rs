@@ -1,14 +1,35 @@
 //! The rules of the planner, in the one order in which they are asked. `docs/rules.md` is made of this table.
 
+use Scope::{Any, Hosted};
+
 use super::{
     Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, endpoint, internet, maintenance, membership,
     nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space, unresponsive,
 };
+use crate::instance::Hosting;
+
+/// The clusters that a rule applies to.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Every cluster. The rule changes only cetcd's own records and workloads, or carries out a request of the owner.
+    Any,
+    /// Only clusters whose members cetcd runs.
+    Hosted,
+}
+
+impl Scope {
+    /// Whether the planner asks a rule of this scope about such a cluster.
+    pub fn covers(self, hosting: &Hosting) -> bool {
+        self == Any || hosting.is_hosted()
+    }
+}
 
 /// A rule: what it says is done, unless a rule before it has anything to say.
 pub struct Rule {
     /// What logs, records and the page call it.
     pub name: &'static str,
+    /// The clusters that it applies to.
+    pub scope: Scope,
     /// What it does, for people: in English and in Chinese.
     pub purpose: [&'static str; 2],
     pub(super) ask: fn(&Inputs<'_>) -> Option<Plan>,
@@ -37,11 +58,12 @@ impl std::fmt::Debug for Rule {
 
 const fn rule(
     name: &'static str,
+    scope: Scope,
     english: &'static str,
     chinese: &'static str,
     ask: fn(&Inputs<'_>) -> Option<Plan>,
 ) -> Rule {
-    Rule { name, purpose: [english, chinese], ask }
+    Rule { name, scope, purpose: [english, chinese], ask }
 }
 
 fn unobserved(inputs: &Inputs<'_>) -> Option<Plan> {
@@ -55,6 +77,7 @@ pub const RULES: &[Rule] = &[
     // Not seen is not absent: whatever follows would go by what was not observed.
     rule(
         "observe",
+        Any,
         "Waiting until the members can be checked again. Requested changes also wait.",
         "无法观测成员时不做任何操作，已提交的变更也会等待。",
         unobserved,
@@ -62,18 +85,21 @@ pub const RULES: &[Rule] = &[
     // A dead member of an instance that is deleted stays dead.
     rule(
         "delete",
+        Any,
         "Deleting the instance: closing the endpoint, stopping the members, then removing data and records.",
         "删除实例：先关闭入口，再停止成员，最后删除数据和记录。",
         creation::delete,
     ),
     rule(
         "pause",
+        Any,
         "Leaving the instance untouched while it is paused.",
         "人工操作期间不对实例做任何处理。",
         requested::pause,
     ),
     rule(
         "apply-objects",
+        Hosted,
         "Updating Kubernetes objects so that each member has its pod, volume claim and Service.",
         "创建、修改和删除 Kubernetes 对象，使每个成员都有自己的 Pod、存储卷声明和 Service。",
         nodes::apply_objects,
@@ -81,18 +107,21 @@ pub const RULES: &[Rule] = &[
     // What is replaced is not repaired.
     rule(
         "restore",
+        Hosted,
         "Restoring a snapshot. Clients cannot connect until the restore finishes.",
         "逐步恢复快照，完成前客户端不能连接。",
         restore::go_on,
     ),
     rule(
         "create",
+        Hosted,
         "Creating the cluster: reserving addresses, issuing certificates, installing etcd and starting the initial members.",
         "创建集群：预留地址、签发证书、安装 etcd 并启动首批成员。",
         creation::create,
     ),
     rule(
         "renew-certificates",
+        Hosted,
         "Renewing certificates that expire soon or are not valid yet. Members reject a peer whose certificate has expired.",
         "重新签发即将到期或尚未生效的证书；出示过期证书的成员会被其他成员拒绝。",
         certificates::renew,
@@ -100,193 +129,230 @@ pub const RULES: &[Rule] = &[
     // What a recovery takes apart must not be put together again.
     rule(
         "continue-recovery",
+        Hosted,
         "Running a forced recovery after quorum loss. All other operations wait.",
         "法定人数丢失后执行强制恢复，期间不做其他操作。",
         recovery::go_on,
     ),
     rule(
         "restore-peer-urls",
+        Hosted,
         "Resetting manually changed peer URLs before any member is restarted.",
         "在重启成员之前，纠正被手动修改的 peer URL。",
         peer_urls::put_back,
     ),
     rule(
         "replace-bad-data",
+        Hosted,
         "Quarantining the damaged data of a crash-looping member. The member then rejoins as a new member.",
         "成员因数据损坏反复崩溃时，隔离其数据，并让它重新加入。",
         corrupt::bad_data,
     ),
     rule(
         "abandon-upgrade",
+        Hosted,
         "Aborting the upgrade, because a member did not become healthy on the new version.",
         "成员无法以新版本提供服务时，放弃升级。",
         rollback::abandon,
     ),
     rule(
         "restart",
+        Hosted,
         "Restarting, with backoff, members that exited and still have their data.",
         "重新启动已退出且数据完好的成员，间隔逐次加长。",
         restart::dead_members,
     ),
     rule(
         "join-without-list",
+        Hosted,
         "Starting the second voting member, which the cluster needs before it can report its member list.",
         "无法获取成员列表时，启动以投票成员身份加入的第二个成员。",
         membership::join_blindly,
     ),
     rule(
         "begin-recovery",
+        Hosted,
         "Starting a forced recovery after permanent quorum loss, as requested by a user or by the recovery policy.",
         "法定人数永久丢失，且策略或用户要求时，开始恢复。",
         recovery::begin,
     ),
     rule(
         "repair-differing-data",
+        Hosted,
         "Quarantining members whose data differs from the majority, one at a time, then disarming the CORRUPT alarm.",
         "逐个隔离与多数成员数据不一致的成员，然后解除 CORRUPT 告警。",
         corrupt::repair,
     ),
     rule(
         "restart-unresponsive",
+        Hosted,
         "Restarting a member that is running but has been unresponsive for too long.",
         "重启仍在运行但长时间无响应的成员。",
         unresponsive::restart,
     ),
     rule(
         "rename-certificates",
+        Hosted,
         "Reissuing certificates that do not list the expected names and addresses.",
         "重新签发名称或地址不符的证书。",
         certificates::rename,
     ),
     rule(
         "free-space",
+        Hosted,
         "Freeing space after the quota was exhausted: compacting, defragmenting, then disarming the NOSPACE alarm.",
         "为用尽配额的集群释放空间：压缩、整理碎片，然后解除 NOSPACE 告警。",
         space::relieve,
     ),
     rule(
         "reopen-endpoint",
+        Hosted,
         "Pointing the endpoint at healthy members, because none of its current members is healthy.",
         "入口没有可用成员时，将其指向正在服务的成员。",
         endpoint::reopen,
     ),
     rule(
         "remove-stranger",
+        Hosted,
         "Removing a member that was added manually and never started.",
         "移除由人工添加但从未启动的成员。",
         membership::remove_stranger,
     ),
     rule(
         "finish-membership",
+        Hosted,
         "Finishing the addition or removal of a member.",
         "完成进行到一半的成员变更：添加或移除成员。",
         membership::finish,
     ),
     rule(
         "remove-unneeded",
+        Hosted,
         "Removing a surplus member that stays down, so that it does not block other changes.",
         "移除多余且无法恢复的成员，其他变更不必等待它。",
         membership::let_go,
     ),
     rule(
         "serve",
+        Hosted,
         "Opening the endpoint and routing connections to the healthy members.",
         "打开入口，并将连接转发给正在服务的成员。",
         endpoint::serve,
     ),
     rule(
         "replace-unreachable",
+        Hosted,
         "Replacing a member whose node has been unreachable for too long. The other members must have quorum.",
         "成员所在节点长时间不可达且其余成员满足法定人数时，替换该成员。",
         nodes::replace_unreachable,
     ),
     rule(
         "deliver-certificates",
+        Hosted,
         "Deploying newly issued certificates to the running members.",
         "将新签发的证书分发给运行中的成员。",
         certificates::deliver,
     ),
     rule(
         "end-connections",
+        Hosted,
         "Closing connections that were made before a certificate was revoked.",
         "断开证书吊销之前建立的连接。",
         certificates::end_connections,
     ),
     rule(
         "reconfigure-failing",
+        Hosted,
         "Applying the desired configuration to a crash-looping member, in case its old configuration causes the crashes.",
         "为反复退出的成员应用当前期望的配置：旧配置可能是退出的原因。",
         rolling::renew_failing,
     ),
     rule(
         "prepare",
+        Hosted,
         "Providing the certificates or etcd binaries that a member needs to start.",
         "准备启动成员所缺的证书或程序。",
         restart::prepare,
     ),
     rule(
         "await-members",
+        Hosted,
         "Waiting for all members to become healthy.",
         "等待所有成员恢复健康。",
         restart::await_members,
     ),
     rule(
         "separate-peers",
+        Hosted,
         "Creating a separate CA for peer traffic, because an earlier cetcd release used one CA for peers and clients.",
         "早期版本的成员与客户端共用 CA 时，为成员启用独立的 CA。",
         certificates::part_peers,
     ),
     rule(
         "roll",
+        Hosted,
         "Restarting members one at a time, to apply a new version or configuration or because a user requested it.",
         "逐个重启版本或配置与期望不符的成员，以及用户要求重启的成员。",
         rolling::roll,
     ),
     rule(
         "resize",
+        Hosted,
         "Adding or removing members one at a time to reach the desired size and subnets.",
         "逐个增减成员，直到数量和子网符合期望。",
         membership::change,
     ),
     rule(
         "await-roll",
+        Hosted,
         "Waiting until the next member can be restarted safely.",
         "等待可以安全地重启下一个成员。",
         rolling::unfinished,
     ),
     rule(
         "rotate-ca",
+        Hosted,
         "Rotating the CA in stages, so that no client is rejected.",
         "分步更换 CA，期间不会拒绝任何客户端。",
         certificates::change_authority,
     ),
     rule(
         "authentication",
+        Hosted,
         "Turning etcd authentication on or off, or setting the root password.",
         "开启或关闭 etcd 认证，并设置 root 的密码。",
         auth::converge,
     ),
-    rule("issue-certificates", "Issuing missing certificates.", "签发缺少的证书。", |inputs| {
+    rule("issue-certificates", Hosted, "Issuing missing certificates.", "签发缺少的证书。", |inputs| {
         (!inputs.observed.credentials).then(|| Action::IssueCredentials.because(Fact::NoCertificates))
     }),
-    rule("install", "Installing the desired version of etcd.", "安装期望版本的 etcd。", |inputs| {
+    rule("install", Hosted, "Installing the desired version of etcd.", "安装期望版本的 etcd。", |inputs| {
         (!inputs.observed.installed).then(|| restart::install(inputs))
     }),
     rule(
         "monitor",
+        Any,
         "Setting up the attached Prometheus to scrape every member.",
         "配置指定的 Prometheus，使其抓取每个成员。",
         |inputs| (!inputs.observed.monitored).then(|| Action::StartMonitoring.because(Fact::NotMonitored)),
     ),
     rule(
         "backup-policy",
+        Any,
         "Creating the default backup policy for a new instance.",
         "为新实例创建首个备份策略。",
         |inputs| (!inputs.observed.backup_policy).then(|| Action::CreateBackupPolicy.because(Fact::NoBackupPolicy)),
     ),
-    rule("public-address", "Reserving or releasing the public address.", "预留或释放公网地址。", internet::settle),
+    rule(
+        "public-address",
+        Hosted,
+        "Reserving or releasing the public address.",
+        "预留或释放公网地址。",
+        internet::settle,
+    ),
     rule(
         "operate",
+        Any,
         "Running a requested leadership transfer, defragmentation or compaction.",
         "按用户的请求转移 Leader、整理碎片或压缩历史版本。",
         requested::operate,
@@ -294,31 +360,42 @@ pub const RULES: &[Rule] = &[
     // After all that moves leadership for reasons of its own: the two would undo each other.
     rule(
         "vacate-node",
+        Hosted,
         "Transferring leadership away from a node that is being drained.",
         "将 Leader 从正在排空的节点上转移出去。",
         nodes::vacate,
     ),
     rule(
         "empty-quarantine",
+        Hosted,
         "Deleting quarantined data, because its retention period has expired or the disk is nearly full.",
         "保留期满或磁盘空间不足时，删除隔离的数据。",
         maintenance::empty_quarantine,
     ),
     rule(
         "defragment",
+        Hosted,
         "Defragmenting heavily fragmented members during the maintenance window.",
         "在维护时段内，为碎片过多的成员整理碎片。",
         maintenance::defragment,
     ),
     rule(
         "await-repair",
+        Hosted,
         "Waiting to find out which members have inconsistent data.",
         "等待确定哪些成员的数据不一致。",
         corrupt::unresolved,
     ),
-    rule("await-space", "Waiting before the next attempt to free space.", "等待再次尝试释放空间。", space::unresolved),
+    rule(
+        "await-space",
+        Hosted,
+        "Waiting before the next attempt to free space.",
+        "等待再次尝试释放空间。",
+        space::unresolved,
+    ),
     rule(
         "await-objects",
+        Hosted,
         "Waiting to retry a change that Kubernetes rejected.",
         "等待重试被 Kubernetes 拒绝的变更。",
         nodes::await_objects,

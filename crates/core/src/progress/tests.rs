@@ -139,7 +139,7 @@ fn an_instance_is_abnormal_only_after_it_had_been_made() {
     assert_eq!(shown(&instance, &status, &seen), Phase::Abnormal);
     status.observed_generation = 0;
     assert_eq!(shown(&instance, &status, &seen), Phase::Creating);
-    instance.spec.deleting = true;
+    instance.spec.requests.deleting = true;
     assert_eq!(shown(&instance, &status, &seen), Phase::Deleting);
 }
 

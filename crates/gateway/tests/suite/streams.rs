@@ -6,7 +6,10 @@ use std::time::Duration;
 
 use crate::common::{Rig, V3};
 use bytes::Bytes;
-use cetcd_core::{Instance, InstanceId, instance::Spec};
+use cetcd_core::{
+    Instance, InstanceId,
+    instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
+};
 use cetcd_gateway::{EventStreams, Options};
 use cetcd_identity::{Named, Policy};
 use cetcd_service::{Access, Context, Rights, Tickets, accounts::Refusal};
@@ -126,11 +129,15 @@ fn instance(id: &str, account: &str, region: &str) -> Instance {
         created_at: jiff::Timestamp::UNIX_EPOCH,
         generation: 1,
         spec: Spec {
-            name: "orders".to_owned(),
-            vpc_id: "vpc-abcd1234".to_owned(),
-            service_subnet_id: "subnet-abcd1234".to_owned(),
-            subnet_ids: vec!["subnet-abcd1234".to_owned()],
-            ..Spec::new("v3.5.16".parse().unwrap())
+            meta: Meta { name: "orders".to_owned(), ..Meta::default() },
+            cluster: ClusterSpec {
+                vpc_id: "vpc-abcd1234".to_owned(),
+                service_subnet_id: "subnet-abcd1234".to_owned(),
+                subnet_ids: vec!["subnet-abcd1234".to_owned()],
+                ..ClusterSpec::new("v3.5.16".parse().unwrap())
+            },
+            requests: Requests::default(),
+            hosting: Hosting::Process,
         },
     }
 }

@@ -99,9 +99,9 @@ async fn which_instances_are_named_is_read_back_from_the_files() {
     assert!(jobs_in(dir.path()).is_empty());
     let here = files(&wanted(), &ours(), &service(), 15).unwrap();
     for files in [here, files_elsewhere(&wanted(), &service(), dir.path())] {
-        cetcd_runtime::process::hold(dir.path(), files).await.unwrap();
+        cetcd_runtime_process::hold(dir.path(), files).await.unwrap();
         assert_eq!(jobs_in(dir.path()), both);
     }
-    cetcd_runtime::process::hold(dir.path(), Files::new()).await.unwrap();
+    cetcd_runtime_process::hold(dir.path(), Files::new()).await.unwrap();
     assert!(jobs_in(dir.path()).is_empty());
 }

@@ -5,7 +5,7 @@
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use cetcd_core::InstanceId;
-use cetcd_runtime::process::ServiceOptions;
+use cetcd_runtime_process::ServiceOptions;
 
 use super::*;
 use crate::Job;

@@ -1,7 +1,10 @@
 #![allow(clippy::unwrap_used)]
 
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId, Status, instance::Spec, network::OnKubernetes, observed::ObservedMember,
+    EtcdVersion, Instance, InstanceId, Status,
+    instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
+    network::OnKubernetes,
+    observed::ObservedMember,
 };
 
 use super::*;
@@ -26,7 +29,12 @@ impl World {
     /// Three members that run, with all their objects.
     fn new() -> Self {
         let (id, now) = (InstanceId::parse("etcd-abcd1234").unwrap(), Timestamp::UNIX_EPOCH);
-        let spec = Spec { size: 3, ..Spec::new(OLD) };
+        let spec = Spec {
+            cluster: ClusterSpec { size: 3, ..ClusterSpec::new(OLD) },
+            meta: Meta::default(),
+            requests: Requests::default(),
+            hosting: Hosting::Process,
+        };
         let record = |n: u8| {
             MemberRecord::placed(
                 n.into(),

@@ -102,7 +102,7 @@ impl Service {
                 None => None,
             };
             if let (Some(Record { value: mut task, revision }), Some(overtakes)) = (failing, overtakes) {
-                if current.value.spec.deleting {
+                if current.value.spec.requests.deleting {
                     return Err(being_deleted(&wanted.id));
                 }
                 // What could not be reached is nothing to go back to.
@@ -162,11 +162,11 @@ impl Service {
 /// Whether two specifications differ only in the password of root.
 fn is_password(before: &Spec, after: &Spec) -> bool {
     let mut same = after.clone();
-    same.auth.password_generation = before.auth.password_generation;
+    same.cluster.auth.password_generation = before.cluster.auth.password_generation;
     same == *before
 }
 
 /// Whether two specifications differ at most in what is kept to be shown, or to be known later.
 fn only_shown(before: &Spec, after: &Spec) -> bool {
-    after.clone().with_attributes_of(before) == *before
+    after.is_same_but_for_meta(before)
 }

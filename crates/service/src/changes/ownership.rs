@@ -18,7 +18,9 @@ pub(crate) fn owner(context: &Context) -> Option<Owner> {
 
 /// Refuses a change of what a resource describes, unless that resource asks for it.
 pub(crate) fn require_owner(context: &Context, current: &Spec, wanted: &Spec) -> Result<(), Error> {
-    let Some(name) = current.owner_against(wanted).filter(|_| owner(context) != current.owner) else { return Ok(()) };
+    let Some(name) = current.owner_against(wanted).filter(|_| owner(context) != current.meta.owner) else {
+        return Ok(());
+    };
     Err(Error::new(
         Code::OperationDenied,
         format!(
@@ -33,7 +35,7 @@ pub(crate) fn require_owner(context: &Context, current: &Spec, wanted: &Spec) ->
 impl Service {
     /// The instance that the resource `namespace/name` created.
     pub fn owned_by(&self, name: &str) -> Option<Arc<Instance>> {
-        self.view.instances_where(|one| one.spec.owner.as_ref().is_some_and(|owner| owner.name == name)).pop()
+        self.view.instances_where(|one| one.spec.meta.owner.as_ref().is_some_and(|owner| owner.name == name)).pop()
     }
 
     /// The context of a request that this resource makes, in the first account.
@@ -43,12 +45,12 @@ impl Service {
 
     /// Lets other callers change an instance that a resource describes, or gives it back to the resource.
     pub async fn release(&self, instance: &Instance, released: bool, now: Timestamp) -> Result<(), Error> {
-        let owner = instance.spec.owner.clone().map(|owner| Owner { released, ..owner });
-        if owner == instance.spec.owner {
+        let owner = instance.spec.meta.owner.clone().map(|owner| Owner { released, ..owner });
+        if owner == instance.spec.meta.owner {
             return Ok(());
         }
         let change = |instance: &mut Instance| {
-            instance.spec.owner.clone_from(&owner);
+            instance.spec.meta.owner.clone_from(&owner);
             Ok(())
         };
         let context = self.as_root(&instance.account, &instance.region, now);

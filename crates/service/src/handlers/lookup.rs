@@ -53,7 +53,7 @@ impl Service {
     pub fn require_unchanging(&self, instance: &Instance) -> Result<(), Error> {
         let (id, task) = (&instance.id, self.changing_task(&instance.id));
         let Some(task) = task else {
-            return if instance.spec.deleting { Err(being_deleted(id)) } else { Ok(()) };
+            return if instance.spec.requests.deleting { Err(being_deleted(id)) } else { Ok(()) };
         };
         let (kind, task) = (task.type_name(), &task.id);
         Err(Error::new(
@@ -97,7 +97,7 @@ pub(crate) fn being_deleted(id: &InstanceId) -> Error {
 pub(crate) fn endpoint(instance: &Instance, status: &Status) -> Option<String> {
     let serving = || status.conditions.iter().any(|c| c.kind == ConditionKind::EndpointServing && c.holds);
     let address = status.endpoint.filter(|_| status.observed_generation > 0 || serving())?;
-    let scheme = if instance.spec.security.https { "https" } else { "http" };
+    let scheme = if instance.spec.cluster.security.https { "https" } else { "http" };
     Some(format!("{scheme}://{address}"))
 }
 

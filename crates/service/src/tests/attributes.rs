@@ -22,7 +22,10 @@ async fn a_name_and_a_description_are_changed_without_a_task() {
     };
     bench.ask::<ModifyEtcdAttribute>(request).await.unwrap();
     let instance = bench.instance(&id).await;
-    assert_eq!((instance.spec.name.as_str(), instance.spec.description.as_str()), ("payments", "of the shop"));
+    assert_eq!(
+        (instance.spec.meta.name.as_str(), instance.spec.meta.description.as_str()),
+        ("payments", "of the shop")
+    );
     assert_eq!(instance.generation, 1);
     bench.task(&id);
 }
@@ -35,7 +38,7 @@ async fn a_description_can_be_emptied_and_the_name_stays() {
         let request = ModifyEtcdAttributeRequest { description: Some(description.to_owned()), ..modification(&id) };
         bench.ask::<ModifyEtcdAttribute>(request).await.unwrap();
         let spec = bench.instance(&id).await.spec;
-        assert_eq!((spec.name.as_str(), spec.description.as_str()), ("orders", description));
+        assert_eq!((spec.meta.name.as_str(), spec.meta.description.as_str()), ("orders", description));
     }
 }
 
@@ -63,7 +66,7 @@ async fn what_becomes_of_the_backups_is_kept_without_a_task() {
         let request = ModifyEtcdAttributeRequest { enable_delete_cos: Some(wanted), ..modification(&id) };
         bench.ask::<ModifyEtcdAttribute>(request).await.unwrap();
         let instance = bench.instance(&id).await;
-        assert_eq!((instance.spec.delete_backups, instance.generation), (wanted, 1));
+        assert_eq!((instance.spec.meta.delete_backups, instance.generation), (wanted, 1));
     }
     bench.task(&id);
 }
@@ -89,7 +92,7 @@ async fn changes_of_different_attributes_at_once_are_both_kept() {
     one.unwrap();
     other.unwrap();
     let spec = bench.instance(&id).await.spec;
-    assert_eq!((spec.name.as_str(), spec.description.as_str()), ("payments", "of the shop"));
+    assert_eq!((spec.meta.name.as_str(), spec.meta.description.as_str()), ("payments", "of the shop"));
 }
 
 #[tokio::test]

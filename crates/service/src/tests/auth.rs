@@ -58,7 +58,7 @@ async fn auth_is_turned_on_with_a_password_that_is_sealed_and_nowhere_else() {
     let (bench, id) = settled().await;
     bench.set(&id, Some(true), Some("hunter2-hunter2")).await.unwrap();
     let instance = bench.instance(&id).await;
-    assert_eq!((instance.spec.auth, instance.generation), (wanted(Some(true), 1), 2));
+    assert_eq!((instance.spec.cluster.auth, instance.generation), (wanted(Some(true), 1), 2));
     assert_eq!(bench.open(&id)[0].kind, TaskKind::ModifyAttribute);
     assert_eq!(bench.passwords(&id).await, ["hunter2-hunter2"]);
     for entry in bench.everything().await {
@@ -81,10 +81,10 @@ async fn auth_is_not_turned_on_without_a_password_and_the_refusal_says_what_to_g
 async fn a_password_given_before_is_enough_to_turn_auth_on() {
     let (bench, id) = settled().await;
     bench.set(&id, None, Some("one")).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.auth, wanted(None, 1));
+    assert_eq!(bench.instance(&id).await.spec.cluster.auth, wanted(None, 1));
     bench.end(&id).await;
     bench.set(&id, Some(true), None).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.auth, wanted(Some(true), 1));
+    assert_eq!(bench.instance(&id).await.spec.cluster.auth, wanted(Some(true), 1));
 }
 
 #[tokio::test]
@@ -105,7 +105,7 @@ async fn another_password_is_another_generation_and_the_former_one_is_kept_for_a
     for (generation, password) in [(1, "one"), (2, "two"), (3, "one")] {
         bench.set(&id, None, Some(password)).await.unwrap();
         bench.end(&id).await;
-        assert_eq!(bench.instance(&id).await.spec.auth.password_generation, generation);
+        assert_eq!(bench.instance(&id).await.spec.cluster.auth.password_generation, generation);
     }
     assert_eq!(bench.passwords(&id).await, ["one", "two", "one"]);
 }
@@ -134,7 +134,7 @@ async fn auth_is_turned_off_once_with_a_task_and_not_kept_off() {
     refusal(bench.ask::<ModifyEtcdAttribute>(auth(&id, Some(false), None)).await, Code::OperationDenied);
     off().await.unwrap();
     let instance = bench.instance(&id).await;
-    let wanted = instance.spec.auth;
+    let wanted = instance.spec.cluster.auth;
     assert_eq!((wanted.enabled, wanted.off_asked, instance.generation), (None, 3, 3));
     assert_eq!([wanted.wanted(2), wanted.wanted(3)], [Some(false), None]);
     assert_eq!(bench.open(&id).len(), 1);
@@ -200,7 +200,7 @@ async fn a_password_whose_request_lost_a_race_is_kept_once() {
     bench.store.losses.store(1, Ordering::Relaxed);
     bench.set(&id, Some(true), Some("one")).await.unwrap();
     assert_eq!(bench.passwords(&id).await, ["one"]);
-    assert_eq!(bench.instance(&id).await.spec.auth, wanted(Some(true), 1));
+    assert_eq!(bench.instance(&id).await.spec.cluster.auth, wanted(Some(true), 1));
 }
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use cetcd_api::{
     },
 };
 use cetcd_core::{
-    instance::{MonitorSettings, Spec},
+    instance::{ClusterSpec, MonitorSettings, Spec},
     status::{FailedUpgrade, UpgradeState},
     task::{TaskKind, TaskState},
 };
@@ -42,7 +42,10 @@ async fn a_change_that_is_cancelled_leads_back_by_a_task_of_its_own() {
     let task = open_task(&bench, &id);
     let back = cancel(&bench, &task).await.unwrap();
     let instance = bench.instance(&id).await;
-    assert_eq!((instance.spec.size, instance.spec.name.as_str(), instance.generation), (3, "renamed meanwhile", 3));
+    assert_eq!(
+        (instance.spec.cluster.size, instance.spec.meta.name.as_str(), instance.generation),
+        (3, "renamed meanwhile", 3)
+    );
     assert_eq!(open_task(&bench, &id), back);
     assert_eq!(bench.service.view.task(&task).unwrap().state, TaskState::Failed);
     refusal(cancel(&bench, &task).await, Code::OperationDenied);
@@ -59,7 +62,13 @@ async fn a_creation_and_an_upgrade_that_has_begun_are_not_cancelled() {
 
     let (bench, id) = settled().await;
     let older = bench.instance(&id).await;
-    let older = Instance { spec: Spec { version: EtcdVersion::new(3, 4, 23), ..older.spec.clone() }, ..older };
+    let older = Instance {
+        spec: Spec {
+            cluster: ClusterSpec { version: EtcdVersion::new(3, 4, 23), ..older.spec.cluster.clone() },
+            ..older.spec.clone()
+        },
+        ..older
+    };
     bench.write(Txn::new().then(records::put_instance(&older))).await;
     let request = UpgradeEtcdInstanceRequest { instance_id: id.to_string(), etcd_version: "v3.5.16".to_owned() };
     bench.ask::<UpgradeEtcdInstance>(request).await.unwrap();
@@ -90,7 +99,7 @@ async fn a_password_that_the_cluster_refuses_is_reverted_however_many_were_tried
         bench.write(Txn::new().then(records::put_task(&task))).await;
     }
     cancel(&bench, &open_task(&bench, &id)).await.unwrap();
-    assert!(!bench.instance(&id).await.spec.auth.is_managed());
+    assert!(!bench.instance(&id).await.spec.cluster.auth.is_managed());
 }
 
 #[tokio::test]
@@ -108,11 +117,11 @@ async fn an_upgrade_that_follows_one_that_was_abandoned_goes_back_to_what_runs()
     let (bench, id) = settled().await;
     let mut instance = bench.instance(&id).await;
     let runs = EtcdVersion::new(3, 4, 23);
-    (instance.spec.version, instance.spec.upgrades) = (EtcdVersion::new(3, 5, 16), 1);
+    (instance.spec.cluster.version, instance.spec.requests.upgrades) = (EtcdVersion::new(3, 5, 16), 1);
     bench.write(Txn::new().then(records::put_instance(&instance))).await;
     let failed = FailedUpgrade {
         upgrade: 1,
-        version: instance.spec.version.clone(),
+        version: instance.spec.cluster.version.clone(),
         back_to: Some(runs.clone()),
         reason: "".into(),
         at: at(1),
@@ -125,18 +134,18 @@ async fn an_upgrade_that_follows_one_that_was_abandoned_goes_back_to_what_runs()
     let request = UpgradeEtcdInstanceRequest { instance_id: id.to_string(), etcd_version: "v3.5.16".to_owned() };
     bench.ask::<UpgradeEtcdInstance>(request).await.unwrap();
     cancel(&bench, &open_task(&bench, &id)).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.version, runs);
+    assert_eq!(bench.instance(&id).await.spec.cluster.version, runs);
 }
 
 #[tokio::test]
 async fn a_prometheus_that_watched_an_instance_and_is_gone_does_not_come_back_with_a_change_that_is_cancelled() {
     let (bench, id) = settled().await;
     let mut instance = bench.instance(&id).await;
-    instance.spec.monitor = Some(MonitorSettings { prometheus: Some("prom-a1b2c3d4".to_owned()) });
+    instance.spec.cluster.monitor = Some(MonitorSettings { prometheus: Some("prom-a1b2c3d4".to_owned()) });
     let before = instance.spec.clone();
-    (instance.spec.monitor, instance.generation) = (None, 2);
+    (instance.spec.cluster.monitor, instance.generation) = (None, 2);
     let task = Task::accepted("moved".to_owned(), TaskKind::ModifyConfiguration, &instance, at(2)).after(&before);
     bench.write(Txn::new().then(records::put_instance(&instance)).then(records::put_task(&task))).await;
     cancel(&bench, &task.id).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.monitor, None);
+    assert_eq!(bench.instance(&id).await.spec.cluster.monitor, None);
 }

@@ -38,7 +38,7 @@ async fn a_resize_is_a_new_generation_and_a_task() {
     let (bench, id) = settled().await;
     bench.ask::<ResizeEtcdInstance>(resize(&id, 5)).await.unwrap();
     let instance = bench.instance(&id).await;
-    assert_eq!((instance.spec.size, instance.generation), (5, 2));
+    assert_eq!((instance.spec.cluster.size, instance.generation), (5, 2));
     assert_eq!(open_task(&bench, &id), TaskKind::ResizeInstance);
 }
 
@@ -68,7 +68,7 @@ async fn a_second_change_during_one_is_denied_and_names_it() {
     bench.ask::<ResizeEtcdInstance>(resize(&id, 5)).await.unwrap();
     let text = refusal(bench.ask::<ResizeEtcdInstance>(resize(&id, 1)).await, Code::OperationDenied);
     assert!(text.contains("resize_instance"), "{text}");
-    assert_eq!(bench.instance(&id).await.spec.size, 5);
+    assert_eq!(bench.instance(&id).await.spec.cluster.size, 5);
 }
 
 #[tokio::test]
@@ -84,7 +84,13 @@ async fn an_upgrade_begins_only_while_every_member_serves() {
     let (bench, id) = settled().await;
     let older = Instance { generation: 1, ..bench.instance(&id).await };
     let older = Instance {
-        spec: cetcd_core::instance::Spec { version: EtcdVersion::new(3, 4, 23), ..older.spec.clone() },
+        spec: cetcd_core::instance::Spec {
+            cluster: cetcd_core::instance::ClusterSpec {
+                version: EtcdVersion::new(3, 4, 23),
+                ..older.spec.cluster.clone()
+            },
+            ..older.spec.clone()
+        },
         ..older
     };
     bench.write(Txn::new().then(records::put_instance(&older))).await;
@@ -105,7 +111,10 @@ async fn a_configuration_change_sets_limits_and_size_together() {
     };
     bench.ask::<ModifyEtcdConfiguration>(request).await.unwrap();
     let spec = bench.instance(&id).await.spec;
-    assert_eq!((spec.resources.unwrap().cpu, spec.resources.unwrap().memory_gib, spec.size), (2, 4, 5));
+    assert_eq!(
+        (spec.cluster.resources.unwrap().cpu, spec.cluster.resources.unwrap().memory_gib, spec.cluster.size),
+        (2, 4, 5)
+    );
     assert_eq!(open_task(&bench, &id), TaskKind::ModifyConfiguration);
 }
 
@@ -119,9 +128,9 @@ async fn the_settings_of_a_period_alone_do_not_change_how_an_instance_is_paid_fo
         ..Default::default()
     };
     bench.ask::<ModifyEtcdConfiguration>(request(None)).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.charge, Charge::default());
+    assert_eq!(bench.instance(&id).await.spec.meta.charge, Charge::default());
     bench.ask::<ModifyEtcdConfiguration>(request(Some(ChargeType::Prepaid))).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.charge.period, Some(3));
+    assert_eq!(bench.instance(&id).await.spec.meta.charge.period, Some(3));
 }
 
 #[tokio::test]
@@ -134,6 +143,6 @@ async fn members_are_moved_by_other_subnets_of_the_same_network_only() {
     };
     assert!(bench.ask::<ModifyEtcdAttribute>(request("subnet-shanghai")).await.is_err());
     bench.ask::<ModifyEtcdAttribute>(request("subnet-abcd3456")).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.subnet_ids, ["subnet-abcd3456"]);
+    assert_eq!(bench.instance(&id).await.spec.cluster.subnet_ids, ["subnet-abcd3456"]);
     assert_eq!(open_task(&bench, &id), TaskKind::ModifyAttribute);
 }

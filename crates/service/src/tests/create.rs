@@ -79,14 +79,16 @@ async fn an_id_that_is_taken_is_drawn_again() {
 async fn what_is_left_out_has_its_default() {
     let bench = Bench::new().await;
     let spec = accepted(&bench, creation()).await.spec;
-    assert_eq!(spec.security, Security { https: true, client_cert_auth: true });
-    assert_eq!(spec.backup, BackupSettings::default());
-    assert_eq!(spec.charge, Charge::default());
-    assert_eq!((spec.size, spec.disk_size_gb), (3, 20));
-    assert_eq!(spec.version, EtcdVersion::new(3, 5, 16));
-    assert!(!spec.deletion_protection && !spec.deleting && spec.description.is_empty());
-    assert!(spec.auto_compaction.is_none() && spec.monitor.is_none() && spec.resources.is_none());
-    assert!(spec.custom_domains.is_empty() && spec.custom_ips.is_empty());
+    assert_eq!(spec.cluster.security, Security { https: true, client_cert_auth: true });
+    assert_eq!(spec.cluster.backup, BackupSettings::default());
+    assert_eq!(spec.meta.charge, Charge::default());
+    assert_eq!((spec.cluster.size, spec.cluster.disk_size_gb), (3, 20));
+    assert_eq!(spec.cluster.version, EtcdVersion::new(3, 5, 16));
+    assert!(!spec.meta.deletion_protection && !spec.requests.deleting && spec.meta.description.is_empty());
+    assert!(
+        spec.cluster.auto_compaction.is_none() && spec.cluster.monitor.is_none() && spec.cluster.resources.is_none()
+    );
+    assert!(spec.cluster.custom_domains.is_empty() && spec.cluster.custom_ips.is_empty());
 }
 
 #[tokio::test]
@@ -121,20 +123,20 @@ async fn every_setting_is_kept() {
         })
     };
     let spec = accepted(&bench, request).await.spec;
-    assert_eq!(spec.security, Security { https: true, client_cert_auth: false });
-    let compaction = spec.auto_compaction.unwrap();
+    assert_eq!(spec.cluster.security, Security { https: true, client_cert_auth: false });
+    let compaction = spec.cluster.auto_compaction.unwrap();
     assert_eq!((compaction.mode, compaction.retention.as_str()), (CompactionMode::Revision, "1000"));
-    assert_eq!(spec.monitor.unwrap().prometheus.as_deref(), Some("prom-abcd1234"));
-    assert_eq!((spec.backup.interval_seconds, spec.backup.max_count), (300, 5));
-    assert_eq!(spec.backup.user.as_deref(), Some("backup"));
-    assert_eq!(spec.backup.cos_bucket_name.as_deref(), Some("bucket-1"));
-    assert_eq!(spec.custom_domains, ["*.abc.com", "etcd.local"]);
+    assert_eq!(spec.cluster.monitor.unwrap().prometheus.as_deref(), Some("prom-abcd1234"));
+    assert_eq!((spec.cluster.backup.interval_seconds, spec.cluster.backup.max_count), (300, 5));
+    assert_eq!(spec.cluster.backup.user.as_deref(), Some("backup"));
+    assert_eq!(spec.cluster.backup.cos_bucket_name.as_deref(), Some("bucket-1"));
+    assert_eq!(spec.cluster.custom_domains, ["*.abc.com", "etcd.local"]);
     let addresses: Vec<IpAddr> = vec!["10.0.0.7".parse().unwrap(), "::1".parse().unwrap()];
-    assert_eq!(spec.custom_ips, addresses);
-    assert_eq!((spec.charge.kind.as_str(), spec.charge.period), ("PREPAID", Some(3)));
-    assert_eq!(spec.charge.renew_flag.as_deref(), Some("NOTIFY_AND_AUTO_RENEW"));
-    assert_eq!((spec.description.as_str(), spec.disk_size_gb), ("two\nlines", 50));
-    assert!(spec.deletion_protection);
+    assert_eq!(spec.cluster.custom_ips, addresses);
+    assert_eq!((spec.meta.charge.kind.as_str(), spec.meta.charge.period), ("PREPAID", Some(3)));
+    assert_eq!(spec.meta.charge.renew_flag.as_deref(), Some("NOTIFY_AND_AUTO_RENEW"));
+    assert_eq!((spec.meta.description.as_str(), spec.cluster.disk_size_gb), ("two\nlines", 50));
+    assert!(spec.meta.deletion_protection);
 }
 
 #[tokio::test]
@@ -144,15 +146,15 @@ async fn the_documents_own_example_is_accepted() {
     let example = CreateEtcdInstance::INFO.example_request.replace("v3.4.9", "v3.4.23");
     let request = cetcd_api::decode::<CreateEtcdInstance>(cetcd_api::Input::Json(example.as_bytes())).unwrap();
     let spec = accepted(&bench, request).await.spec;
-    assert_eq!(spec.monitor.unwrap().prometheus.as_deref(), Some("prom-abcd1234"));
-    assert_eq!((spec.backup.interval_seconds, spec.backup.max_count), (300, 5));
+    assert_eq!(spec.cluster.monitor.unwrap().prometheus.as_deref(), Some("prom-abcd1234"));
+    assert_eq!((spec.cluster.backup.interval_seconds, spec.cluster.backup.max_count), (300, 5));
 }
 
 #[tokio::test]
 async fn a_version_may_be_written_without_its_v() {
     let bench = Bench::new().await;
     let request = CreateEtcdInstanceRequest { etcd_version: "3.4.23".to_owned(), ..creation() };
-    assert_eq!(accepted(&bench, request).await.spec.version, EtcdVersion::new(3, 4, 23));
+    assert_eq!(accepted(&bench, request).await.spec.cluster.version, EtcdVersion::new(3, 4, 23));
 }
 
 #[tokio::test]
@@ -214,7 +216,7 @@ async fn client_certificates_follow_https_unless_said() {
     for (https, auth, expected) in
         [(Some(false), None, (false, false)), (None, None, (true, true)), (None, Some(false), (true, false))]
     {
-        let security = accepted(&bench, secured(https, auth)).await.spec.security;
+        let security = accepted(&bench, secured(https, auth)).await.spec.cluster.security;
         assert_eq!((security.https, security.client_cert_auth), expected);
     }
 }
@@ -240,10 +242,10 @@ async fn a_retention_that_fits_is_kept_as_written() {
         (AutoCompactionMode::Revision, "4000000000"),
     ] {
         let spec = accepted(&bench, compacted(mode, retention)).await.spec;
-        assert_eq!(spec.auto_compaction.unwrap().retention, retention);
+        assert_eq!(spec.cluster.auto_compaction.unwrap().retention, retention);
     }
     let none = compacted(AutoCompactionMode::Periodic, "");
-    assert!(accepted(&bench, none).await.spec.auto_compaction.is_none());
+    assert!(accepted(&bench, none).await.spec.cluster.auto_compaction.is_none());
 }
 
 #[tokio::test]
@@ -276,8 +278,8 @@ async fn settings_left_null_have_their_defaults() {
         ..Default::default()
     });
     let spec = accepted(&bench, request).await.spec;
-    assert_eq!(spec.backup, BackupSettings::default());
-    assert!(spec.monitor.is_none());
+    assert_eq!(spec.cluster.backup, BackupSettings::default());
+    assert!(spec.cluster.monitor.is_none());
 }
 
 #[tokio::test]

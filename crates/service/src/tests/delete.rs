@@ -52,7 +52,7 @@ async fn a_deletion_is_wanted_and_has_a_task_when_the_answer_is_there() {
     finish_creation(&bench, &id).await;
     delete(&bench, &id).await.unwrap();
     let instance = bench.instance(&id).await;
-    assert!(instance.spec.deleting);
+    assert!(instance.spec.requests.deleting);
     assert_eq!(instance.generation, 2);
     let deletion = tasks(&bench, &id, TaskKind::DeleteInstance).remove(0);
     assert_eq!((deletion.state, deletion.generation, deletion.created_at), (TaskState::Process, 2, at(9)));
@@ -103,7 +103,7 @@ async fn protection_may_be_set_again_and_makes_no_task_or_generation() {
     for on in [true, true, false, false] {
         protect(&bench, &id, on).await.unwrap();
         let instance = bench.instance(&id).await;
-        assert_eq!((instance.spec.deletion_protection, instance.generation), (on, 1));
+        assert_eq!((instance.spec.meta.deletion_protection, instance.generation), (on, 1));
     }
     assert_eq!(bench.service.view.tasks_about(&id).len(), 1);
 }
@@ -134,7 +134,7 @@ async fn a_deletion_that_loses_every_race_is_refused_for_now() {
     bench.store.losses.store(usize::MAX, Ordering::Relaxed);
     let error = delete(&bench, &id).await.unwrap_err();
     assert!(error.is_retryable() && error.code() == Code::ResourceInUse, "{error}");
-    assert!(!bench.instance(&id).await.spec.deleting);
+    assert!(!bench.instance(&id).await.spec.requests.deleting);
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 4)]
@@ -153,8 +153,8 @@ async fn of_deletions_and_protections_at_once_the_instance_never_has_both() {
             call.unwrap();
         }
         let spec = bench.instance(&id).await.spec;
-        assert!(spec.deleting != spec.deletion_protection);
-        assert_eq!(tasks(&bench, &id, TaskKind::DeleteInstance).len(), usize::from(spec.deleting));
+        assert!(spec.requests.deleting != spec.meta.deletion_protection);
+        assert_eq!(tasks(&bench, &id, TaskKind::DeleteInstance).len(), usize::from(spec.requests.deleting));
     }
 }
 

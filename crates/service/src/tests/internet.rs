@@ -61,7 +61,7 @@ impl Bench {
 
     fn networks(&self, id: &InstanceId) -> Vec<String> {
         let instance = self.service.view.instance(id).unwrap().value;
-        let wanted = instance.spec.internet.as_ref();
+        let wanted = instance.spec.cluster.internet.as_ref();
         wanted.map_or_else(Vec::new, |wanted| wanted.allowed.iter().map(ToString::to_string).collect())
     }
 }
@@ -109,8 +109,8 @@ async fn what_neither_certificates_nor_a_password_protect_is_not_opened() {
         let (bench, id) = made(1).await;
         bench
             .change(&id, |instance| {
-                instance.spec.security = Security { https, client_cert_auth };
-                instance.spec.auth = Auth { enabled, password_generation: 1, ..Auth::default() };
+                instance.spec.cluster.security = Security { https, client_cert_auth };
+                instance.spec.cluster.auth = Auth { enabled, password_generation: 1, ..Auth::default() };
             })
             .await;
         let answer = bench.enable(&id, &["10.0.0.0/8"]).await;
@@ -129,8 +129,8 @@ async fn the_password_that_protects_what_is_open_is_not_turned_off() {
     let (bench, id) = made(1).await;
     bench
         .change(&id, |instance| {
-            instance.spec.security.client_cert_auth = false;
-            instance.spec.auth = Auth { enabled: Some(true), password_generation: 1, ..Auth::default() };
+            instance.spec.cluster.security.client_cert_auth = false;
+            instance.spec.cluster.auth = Auth { enabled: Some(true), password_generation: 1, ..Auth::default() };
         })
         .await;
     bench.enable(&id, &["10.0.0.0/8"]).await.unwrap();

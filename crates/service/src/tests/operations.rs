@@ -12,7 +12,7 @@ async fn ask(bench: &Bench, id: &InstanceId, action: &str, more: Value) -> Resul
 async fn an_operation_is_a_task_of_its_own_type_and_one_at_a_time() {
     let (bench, id) = settled().await;
     ask(&bench, &id, "RestartEtcdMembers", json!({ "Member": id.member_name(2) })).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.operation.unwrap().member, Some(2));
+    assert_eq!(bench.instance(&id).await.spec.cluster.operation.unwrap().member, Some(2));
     let text = refusal(ask(&bench, &id, "MoveEtcdLeader", json!({})).await, Code::OperationDenied);
     assert!(text.contains("restart_members"), "{text}");
 }
@@ -45,7 +45,7 @@ async fn a_pause_outlasts_the_cancelling_of_a_change_from_before_it() {
     let task = bench.service.changing_task(&id).unwrap();
     ask(&bench, &id, "CancelEtcdTask", json!({ "TaskID": task.id })).await.unwrap();
     let spec = bench.instance(&id).await.spec;
-    assert!(spec.pause.is_some() && spec.operation.is_none(), "{spec:?}");
+    assert!(spec.meta.pause.is_some() && spec.cluster.operation.is_none(), "{spec:?}");
 }
 
 #[tokio::test]

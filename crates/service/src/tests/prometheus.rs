@@ -89,7 +89,7 @@ impl Bench {
     }
 
     async fn watched_by(&self, id: &InstanceId) -> Option<String> {
-        self.instance(id).await.spec.monitor.and_then(|monitor| monitor.prometheus)
+        self.instance(id).await.spec.cluster.monitor.and_then(|monitor| monitor.prometheus)
     }
 
     async fn delete(&self, id: &str) -> Result<(), Error> {

@@ -53,7 +53,10 @@ async fn restored(bench: &Bench, caller: &Context, id: &InstanceId, target: Etcd
 fn assert_defaults(spec: &Spec) {
     let vpc = &networks().0[0];
     let subnets: Vec<String> = vpc.subnets.iter().map(|subnet| subnet.id.clone()).collect();
-    assert_eq!((&spec.vpc_id, &spec.subnet_ids, &spec.service_subnet_id), (&vpc.id, &subnets, &subnets[0]));
+    assert_eq!(
+        (&spec.cluster.vpc_id, &spec.cluster.subnet_ids, &spec.cluster.service_subnet_id),
+        (&vpc.id, &subnets, &subnets[0])
+    );
 }
 
 fn small_and_plain(outline: &mut Outline) {
@@ -67,16 +70,16 @@ async fn an_unknown_original_gives_the_defaults_of_create() {
     let (bench, id) = deleted(None).await;
     let spec = restored(&bench, &context(), &id, EtcdRestoreTarget::default()).await;
     assert_defaults(&spec);
-    assert_eq!((spec.size, spec.version), (3, EtcdVersion::new(3, 5, 16)));
+    assert_eq!((spec.cluster.size, spec.cluster.version), (3, EtcdVersion::new(3, 5, 16)));
 }
 
 #[tokio::test]
 async fn a_deleted_original_is_inherited_by_its_owner_only() {
     let (bench, id) = deleted(Some(small_and_plain)).await;
     let own = restored(&bench, &context(), &id, EtcdRestoreTarget::default()).await;
-    assert_eq!((own.size, own.disk_size_gb, own.security.https), (1, 77, false));
+    assert_eq!((own.cluster.size, own.cluster.disk_size_gb, own.cluster.security.https), (1, 77, false));
     let shared = restored(&bench, &stranger(), &id, EtcdRestoreTarget::default()).await;
-    assert_eq!((shared.size, shared.security.https), (3, true));
+    assert_eq!((shared.cluster.size, shared.cluster.security.https), (3, true));
 }
 
 #[tokio::test]
@@ -101,7 +104,10 @@ async fn a_vpc_implies_its_subnets_and_a_subnet_its_vpc() {
         EtcdRestoreTarget { subnet_ids: Some(vec![subnet.clone()]), region, ..Default::default() },
     ] {
         let spec = restored(&bench, &caller, &id, target).await;
-        assert_eq!((&spec.vpc_id, &spec.subnet_ids[0], &spec.service_subnet_id), (&other.id, &subnet, &subnet));
+        assert_eq!(
+            (&spec.cluster.vpc_id, &spec.cluster.subnet_ids[0], &spec.cluster.service_subnet_id),
+            (&other.id, &subnet, &subnet)
+        );
     }
 }
 
@@ -152,7 +158,7 @@ async fn a_restore_replaces_a_change_that_has_no_quorum() {
     bench.set_status(&id, &without_quorum(vec![])).await;
     restore().await.unwrap();
     let first = bench.service.changing_task(&id).unwrap();
-    assert_eq!((first.kind, bench.instance(&id).await.spec.size), (TaskKind::RestoreRemoteSnapshot, 5));
+    assert_eq!((first.kind, bench.instance(&id).await.spec.cluster.size), (TaskKind::RestoreRemoteSnapshot, 5));
 
     refusal(restore().await, Code::OperationDenied);
     let mut failing = Task::clone(&first);

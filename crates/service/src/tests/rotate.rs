@@ -29,7 +29,7 @@ async fn a_rotation_is_desired_state_with_a_task_and_the_services_overlap_unless
         let request = RotateEtcdCredentialsRequest { overlap_seconds: asked, ..request(&id) };
         bench.ask::<RotateEtcdCredentials>(request).await.unwrap();
         let instance = bench.instance(&id).await;
-        let credentials = instance.spec.credentials;
+        let credentials = instance.spec.requests.credentials;
         assert_eq!((instance.generation, credentials.rotations, credentials.overlap_seconds), (2, 1, kept));
         let task = bench.service.changing_task(&id).unwrap();
         assert_eq!((task.kind, task.generation), (TaskKind::RotateCredentials, 2));
@@ -52,7 +52,7 @@ async fn an_overlap_is_ended_by_desired_state_with_a_task_and_one_that_is_not_is
     let id = settled(&bench, overlapping()).await;
     bench.ask::<RotateEtcdCredentials>(ends(&id)).await.unwrap();
     let instance = bench.instance(&id).await;
-    assert_eq!((instance.generation, instance.spec.credentials.end_overlap), (2, 1));
+    assert_eq!((instance.generation, instance.spec.requests.credentials.end_overlap), (2, 1));
     let bench = Bench::new().await;
     let id = settled(&bench, Rotation::default()).await;
     bench.ask::<RotateEtcdCredentials>(ends(&id)).await.unwrap();

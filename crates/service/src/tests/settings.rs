@@ -26,8 +26,11 @@ async fn settings_that_are_named_change_and_the_others_stay() {
     };
     bench.ask::<ModifyEtcdSettings>(named).await.unwrap();
     let spec = bench.instance(&id).await.spec;
-    assert_eq!(spec.custom_domains, ["etcd.example.com", "*.etcd.example.com"]);
-    assert_eq!((spec.disk_size_gb, spec.tuning.max_request_bytes, spec.tuning.max_txn_ops), (50, Some(4 << 20), None));
+    assert_eq!(spec.cluster.custom_domains, ["etcd.example.com", "*.etcd.example.com"]);
+    assert_eq!(
+        (spec.cluster.disk_size_gb, spec.cluster.tuning.max_request_bytes, spec.cluster.tuning.max_txn_ops),
+        (50, Some(4 << 20), None)
+    );
     let request = DescribeEtcdConfigurationRequest { instance_id: id.to_string() };
     let reported = bench.ask::<DescribeEtcdConfiguration>(request).await.unwrap();
     assert!(!reported.applied, "members have yet to be restarted");

@@ -211,7 +211,7 @@ async fn a_restore_reports_how_far_its_snapshot_is_brought() {
     let mut instance = bench.instance(&id).await;
     let restore =
         Restore { id: "r".to_owned(), source: id.clone(), snapshot: "s".to_owned(), object: None, skip_backup: false };
-    instance.spec.restore = Some(restore);
+    instance.spec.requests.restore = Some(restore);
     bench.write(Txn::new().then(records::put_instance(&instance))).await;
     assert!(backups(&bench, &id).await.restoring.is_none(), "nothing moves yet");
     let transferred = Transferred { bytes: 5, expected: None };
@@ -275,8 +275,8 @@ async fn another_account_restores_only_what_is_shared_with_it_and_only_into_a_ne
     assert_eq!(backups(&bench, &id).await.backups[0].shared_with, ["100000000002"]);
     let made = restore(restore_of(&id)).await.unwrap().instance_id;
     let made = bench.instance(&InstanceId::parse(&made).unwrap()).await;
-    assert_eq!((&*made.account, made.spec.size), ("100000000002", 1));
-    assert_eq!(made.spec.restore.unwrap().source, id);
+    assert_eq!((&*made.account, made.spec.cluster.size), ("100000000002", 1));
+    assert_eq!(made.spec.requests.restore.unwrap().source, id);
     let in_place = RestoreEtcdSnapshotRequest { new_instance: None, ..restore_of(&id) };
     assert!(refusal(restore(in_place).await, Code::OperationDenied).contains("NewInstance"));
     let described = DescribeEtcdSnapshotsRequest { instance_id: id.to_string() };

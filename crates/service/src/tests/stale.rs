@@ -15,7 +15,7 @@ async fn a_change_that_is_durable_is_answered_even_if_it_does_not_show() {
     let name = Some("payments".to_owned());
     let request = ModifyEtcdAttributeRequest { instance_id: id.to_string(), name, ..Default::default() };
     bench.ask::<ModifyEtcdAttribute>(request).await.unwrap();
-    assert_eq!(bench.instance(&id).await.spec.name, "payments");
+    assert_eq!(bench.instance(&id).await.spec.meta.name, "payments");
 }
 
 #[tokio::test(start_paused = true)]

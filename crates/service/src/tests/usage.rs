@@ -65,7 +65,7 @@ fn later(since: Timestamp, seconds: i64) -> Timestamp {
 #[tokio::test]
 async fn an_instance_that_is_not_paid_for_is_deleted_late_and_only_after_a_last_backup() {
     let (bench, id, since) = isolated().await;
-    let is_deleted = || bench.service.view.instance(&id).unwrap().value.spec.deleting;
+    let is_deleted = || bench.service.view.instance(&id).unwrap().value.spec.requests.deleting;
     bench.service.end_expired(later(since, 2 * DAY)).await;
     let asked: Vec<_> = bench.service.view.snapshots_of(&id);
     assert_eq!((asked.len(), asked[0].state, is_deleted()), (1, SnapshotState::Pending, false));

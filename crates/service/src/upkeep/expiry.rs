@@ -17,7 +17,7 @@ impl Service {
             let since = self.view.status(&id).and_then(|status| status.isolated_since);
             let (Some(since), Some(instance)) = (since, self.view.instance(&id)) else { continue };
             let instance = instance.value;
-            if instance.spec.deleting || instance.spec.deletion_protection {
+            if instance.spec.requests.deleting || instance.spec.meta.deletion_protection {
                 continue;
             }
             if let Err(error) = self.end(&instance, since, now).await {
@@ -44,7 +44,7 @@ impl Service {
             return Ok(());
         }
         let keep_backups = |instance: &mut Instance| {
-            instance.spec.delete_backups = false;
+            instance.spec.meta.delete_backups = false;
             Ok(())
         };
         self.converge(&context, &id, TaskKind::ModifyAttribute, keep_backups).await?;

@@ -24,7 +24,7 @@ impl Service {
     /// Begins what is due, so that at most `at_once` such instances are being upgraded. What fails is tried again at the next
     /// call.
     pub async fn patch(&self, policies: &Policies, at_once: usize, now: Timestamp) {
-        let patched = self.view.instances_where(|instance| instance.spec.auto_patch);
+        let patched = self.view.instances_where(|instance| instance.spec.meta.auto_patch);
         let all: Vec<_> = patched.iter().filter_map(|one| Some((one.as_ref(), self.view.status(&one.id)?))).collect();
         if all.is_empty() {
             return;
@@ -59,7 +59,7 @@ impl Service {
             }
             let snapshots = self.view.snapshots_of(&instance.id);
             let snapshots: Vec<_> = snapshots.iter().map(AsRef::as_ref).collect();
-            let candidates = if instance.spec.kubernetes.is_some() { &images } else { &binaries };
+            let candidates = if instance.spec.hosting.kubernetes().is_some() { &images } else { &binaries };
             let Some(patch) = patching::next(instance, status, &snapshots, candidates, policies, now) else {
                 continue;
             };

@@ -152,12 +152,12 @@ impl State {
         }
         let was_open = self.host.routes.get(id).is_some_and(|route| route.public.is_some());
         let wanted = self.audit.instances.get(id).map(|instance| &instance.spec);
-        let certificates = wanted.is_some_and(|spec| has_certificates(spec.security));
+        let certificates = wanted.is_some_and(|spec| has_certificates(spec.cluster.security));
         let auth = self.host.clusters.get(id).is_some_and(|cluster| cluster.auth);
         if !was_open && !certificates && !auth && self.host.faulted.get(id) <= self.host.last_observed.get(id) {
             found.push(format!("{id} is opened to whoever comes"));
         }
-        let https = wanted.is_some_and(|spec| spec.security.https);
+        let https = wanted.is_some_and(|spec| spec.cluster.security.https);
         let nameless = |member: &Member| {
             let files = member.files.as_ref().filter(|_| https && member.runs());
             files.is_some_and(|files| !files.server.cert.contains(&public.listen.ip().to_string()))

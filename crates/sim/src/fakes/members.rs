@@ -329,7 +329,8 @@ impl State {
         let id = self.host.members.get(&(instance.clone(), ordinal)).and_then(|member| Some(member.data?.id));
         let decides = self.host.clusters.get(instance).zip(id).is_some_and(|(cluster, id)| cluster.has_voter(id));
         // A cluster of one that moves pauses for a restart of the member that leaves, as for any other.
-        let pauses = voters == 2 && self.audit.instances.get(instance).is_some_and(|wanted| wanted.spec.size == 1);
+        let pauses =
+            voters == 2 && self.audit.instances.get(instance).is_some_and(|wanted| wanted.spec.cluster.size == 1);
         let lacks = serves && voters > 1 && others < quorum(voters) && !pauses;
         let away = serves && decides && others + 1 < voters;
         let unlinked = self.host.members.get(&(instance.clone(), ordinal)).is_some_and(|member| member.unlinked);

@@ -44,7 +44,7 @@ impl Life {
         let key = records::instance_key(&self.id);
         let record: Record<Instance> = block_on(records::get(world.store.as_ref(), &key)).unwrap().unwrap();
         let mut instance = record.value;
-        instance.spec.monitor = by.map(|id| MonitorSettings { prometheus: Some(id.to_owned()) });
+        instance.spec.cluster.monitor = by.map(|id| MonitorSettings { prometheus: Some(id.to_owned()) });
         instance.generation += 1;
         self.write(Txn::new().then(records::put_instance(&instance)));
         instance.generation
@@ -122,7 +122,7 @@ fn a_prometheus_that_dies_later_keeps_nothing_from_an_instance() {
     let record: Record<Instance> = block_on(records::get(world.store.as_ref(), &key)).unwrap().unwrap();
     let mut instance = record.value;
     instance.generation += 1;
-    instance.spec.size = 1;
+    instance.spec.cluster.size = 1;
     life.write(Txn::new().then(records::put_instance(&instance)));
     assert!(life.converges_on(instance.generation), "it is resized all the same");
 }

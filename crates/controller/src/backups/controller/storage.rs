@@ -58,7 +58,7 @@ impl BackupController {
     /// At the start and then daily, records the snapshots that are stored without a record and removes the leftovers of
     /// interrupted attempts. Returns whether anything was recorded.
     pub(super) async fn search_if_due(&mut self, seen: &Records, now: Timestamp) -> Result<bool> {
-        let instance = seen.instance.as_ref().filter(|instance| !instance.value.spec.deleting);
+        let instance = seen.instance.as_ref().filter(|instance| !instance.value.spec.requests.deleting);
         let Some(instance) = instance.filter(|_| self.search_at <= now) else { return Ok(false) };
         let of_policies = seen.policies.iter().map(|policy| policy.value.settings.cos_bucket_name.clone());
         let of_snapshots = seen.snapshots.iter().map(|snapshot| snapshot.value.bucket.clone());

@@ -71,7 +71,7 @@ impl State {
     fn instance(&self) -> Instance {
         let mut instance = testing::instance(u8::try_from(self.members.len()).unwrap());
         instance.generation = 2;
-        instance.spec.restore = Some(Restore {
+        instance.spec.requests.restore = Some(Restore {
             id: RESTORE.to_owned(),
             source: instance.id.clone(),
             snapshot: "s".to_owned(),
@@ -346,7 +346,7 @@ fn a_restore_that_is_done_is_not_begun_again() {
 fn a_deletion_goes_before_a_restore() {
     let state = State::in_place(1);
     let mut instance = state.instance();
-    instance.spec.deleting = true;
+    instance.spec.requests.deleting = true;
     let plan = plan(&instance, &state.status(), &state.observed(), at(1000));
     assert_eq!(plan, Step::Act(Action::RemoveEndpoint));
 }

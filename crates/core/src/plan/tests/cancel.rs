@@ -16,38 +16,39 @@ fn take_back((instance, _, _): &mut World, kind: TaskKind, change: impl Fn(&mut 
     assert_ne!(instance.spec, before, "{kind:?}");
     instance.spec = instance.spec.reverted(before, kind);
     instance.generation += 1;
-    kind.way_back(instance.spec.internet.is_some())
+    kind.way_back(instance.spec.cluster.internet.is_some())
 }
 
 #[test]
 fn a_change_of_any_kind_that_nothing_came_of_is_reverted_at_once() {
     type Change = (TaskKind, fn() -> World, fn(&mut Spec));
     let changes: [Change; 7] = [
-        (TaskKind::ResizeInstance, || well(3), |spec| spec.size = 5),
+        (TaskKind::ResizeInstance, || well(3), |spec| spec.cluster.size = 5),
         (
             TaskKind::UpgradeInstance,
             || well(3),
             |spec| {
-                (spec.version, spec.upgrades) = (EtcdVersion::new(3, 6, 99), spec.upgrades + 1);
+                (spec.cluster.version, spec.requests.upgrades) =
+                    (EtcdVersion::new(3, 6, 99), spec.requests.upgrades + 1);
             },
         ),
         (
             TaskKind::ModifyConfiguration,
             || well(3),
             |spec| {
-                spec.tuning = Tuning { max_txn_ops: Some(999), ..Tuning::default() };
+                spec.cluster.tuning = Tuning { max_txn_ops: Some(999), ..Tuning::default() };
             },
         ),
         (
             TaskKind::ModifyAttribute,
             || well(3),
             |spec| {
-                (spec.auth.enabled, spec.auth.password_generation) = (Some(true), 1);
+                (spec.cluster.auth.enabled, spec.cluster.auth.password_generation) = (Some(true), 1);
             },
         ),
-        (TaskKind::ModifyAttribute, || well(3), |spec| spec.auth.off_asked = 2),
-        (TaskKind::EnableInternet, || well(3), |spec| spec.internet = internet::open().0.spec.internet),
-        (TaskKind::DisableInternet, internet::open, |spec| spec.internet = None),
+        (TaskKind::ModifyAttribute, || well(3), |spec| spec.cluster.auth.off_asked = 2),
+        (TaskKind::EnableInternet, || well(3), |spec| spec.cluster.internet = internet::open().0.spec.cluster.internet),
+        (TaskKind::DisableInternet, internet::open, |spec| spec.cluster.internet = None),
     ];
     for (kind, before, change) in changes {
         let mut world = before();
@@ -63,7 +64,7 @@ fn a_change_of_any_kind_that_nothing_came_of_is_reverted_at_once() {
 fn a_password_that_was_given_beside_a_change_stays_when_the_change_is_reverted() {
     let mut world = well(3);
     take_back(&mut world, TaskKind::ResizeInstance, |spec| {
-        (spec.size, spec.auth.password_generation) = (5, 7);
+        (spec.cluster.size, spec.cluster.auth.password_generation) = (5, 7);
     });
-    assert_eq!((world.0.spec.size, world.0.spec.auth.password_generation), (3, 7));
+    assert_eq!((world.0.spec.cluster.size, world.0.spec.cluster.auth.password_generation), (3, 7));
 }

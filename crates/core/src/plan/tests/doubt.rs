@@ -53,7 +53,7 @@ fn nothing_is_done_while_members_cannot_be_observed_not_even_a_deletion() {
     let since = jiff::Timestamp::UNIX_EPOCH;
     for deleting in [false, true] {
         let mut world = well(3);
-        world.0.spec.deleting = deleting;
+        world.0.spec.requests.deleting = deleting;
         world.2.members.clear();
         assert!(
             matches!(super::healing::decided(&world), Step::Act(_)),
@@ -115,7 +115,7 @@ fn whatever_else_befalls_the_members_one_whose_data_cannot_be_read_is_left_alone
             world.1.quorum = recovery::assess(&world.1, &world.2, at(0)).into();
         }
         if !wide {
-            world.0.spec.size = 1;
+            world.0.spec.cluster.size = 1;
         }
         let given =
             Given { policies: Policies { automatic_recovery: true, ..Policies::default() }, ..Given::default() };

@@ -11,7 +11,7 @@ use crate::{
 /// A cluster that was just made or restored, whose endpoint is still closed; authentication is to be on.
 fn closed(auth: Option<bool>) -> (Instance, Status, Observed) {
     let mut world = well(3);
-    world.0.spec.auth = Auth { enabled: Some(true), password_generation: 1, ..Auth::default() };
+    world.0.spec.cluster.auth = Auth { enabled: Some(true), password_generation: 1, ..Auth::default() };
     world.2.endpoint = ObservedEndpoint::default();
     world.2.auth = auth;
     world

@@ -339,7 +339,7 @@ fn connections_from_before_a_revocation_end_once_every_member_refuses_the_certif
 /// One member of etcd 3.3 to which a second was to be added; it does not serve since.
 fn second_voter(adding: bool) -> (Instance, Status, Observed) {
     let mut world = well(1);
-    world.0.spec.size = 3;
+    world.0.spec.cluster.size = 3;
     world.1.members = vec![testing::member(0), testing::member(1), testing::member(2)];
     world.1.members[1].adding = adding;
     world.2.membership = None;

@@ -34,7 +34,7 @@ fn route() -> PublicRoute {
 /// Three members that serve; the owner wants them to be reached from outside.
 fn wished() -> World {
     let mut world = well(3);
-    world.0.spec.internet = Some(Internet { allowed: allowed() });
+    world.0.spec.cluster.internet = Some(Internet { allowed: allowed() });
     world
 }
 
@@ -55,8 +55,8 @@ pub(super) fn open() -> World {
 
 /// Clients need no certificate.
 fn by_password(mut world: World, auth: Option<bool>) -> World {
-    world.0.spec.security = Security { https: true, client_cert_auth: false };
-    (world.0.spec.auth.enabled, world.0.spec.auth.password_generation) = (Some(true), 1);
+    world.0.spec.cluster.security = Security { https: true, client_cert_auth: false };
+    (world.0.spec.cluster.auth.enabled, world.0.spec.cluster.auth.password_generation) = (Some(true), 1);
     run_as_wanted(&mut world);
     world.1.root_password =
         Some(crate::status::AppliedPassword { cluster_id: world.1.cluster_id.unwrap(), generation: 1 });
@@ -128,7 +128,7 @@ fn it_is_waited_for_until_it_was_open_once_and_never_again() {
 #[test]
 fn other_networks_are_reported_at_once_also_while_a_member_is_away() {
     let mut world = open();
-    world.0.spec.internet.as_mut().unwrap().allowed.truncate(1);
+    world.0.spec.cluster.internet.as_mut().unwrap().allowed.truncate(1);
     world.2.members[1].process = Process::Exited { at: at(1_000_000), quick_exits: 5 };
     world.2.members[1].health = Health::NotAsked;
     let without_it = |public| Action::ServeEndpoint { backends: [0, 2].map(crate::testing::client).to_vec(), public };
@@ -139,7 +139,7 @@ fn other_networks_are_reported_at_once_also_while_a_member_is_away() {
 #[test]
 fn it_is_closed_before_the_address_is_given_back() {
     let mut world = open();
-    world.0.spec.internet = None;
+    world.0.spec.cluster.internet = None;
     assert_eq!(route_of(&world), None);
     world.2.endpoint.public = None;
     assert_eq!(decided(&world), Step::Act(Action::FreePublicAddress));
@@ -161,7 +161,7 @@ fn where_only_a_password_protects_it_is_open_only_while_passwords_are_asked_for(
 #[test]
 fn without_tls_no_one_presents_a_certificate_and_none_is_waited_for() {
     let mut world = by_password(reserved(), Some(true));
-    world.0.spec.security.https = false;
+    world.0.spec.cluster.security.https = false;
     run_as_wanted(&mut world);
     world.2.members[1].presents = OnDisk::OtherKeys;
     assert_eq!(route_of(&world), Some(route()));
@@ -170,6 +170,6 @@ fn without_tls_no_one_presents_a_certificate_and_none_is_waited_for() {
 #[test]
 fn a_deletion_closes_it_with_the_endpoint() {
     let mut world = open();
-    world.0.spec.deleting = true;
+    world.0.spec.requests.deleting = true;
     assert_eq!(decided(&world), Step::Act(Action::RemoveEndpoint));
 }

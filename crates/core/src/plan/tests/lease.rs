@@ -21,7 +21,7 @@ const END: i64 = 31 * DAY;
 
 fn prepaid() -> (Instance, Status, Observed) {
     let mut world = well(3);
-    world.0.spec.charge = Charge { kind: PREPAID.to_owned(), period: Some(1), renew_flag: None, paid_until: None };
+    world.0.spec.meta.charge = Charge { kind: PREPAID.to_owned(), period: Some(1), renew_flag: None, paid_until: None };
     world
 }
 
@@ -41,7 +41,7 @@ fn clients_are_let_in_until_the_lease_ends_and_again_once_it_is_renewed() {
     assert_eq!(at_the_end(&world, END), closed);
     world.2.endpoint.backends.clear();
     assert_eq!(at_the_end(&world, END), Step::Converged);
-    world.0.spec.charge.paid_until = Some(at(END + DAY));
+    world.0.spec.meta.charge.paid_until = Some(at(END + DAY));
     let opened = Action::ServeEndpoint { backends: (0..3).map(client).collect(), public: None };
     assert_eq!(at_the_end(&world, END), Step::Act(opened));
 }

@@ -11,7 +11,7 @@ type World = (crate::Instance, crate::Status, crate::observed::Observed);
 /// Three members that are to become one; the member `leader` leads.
 fn shrinking(leader: u32) -> World {
     let mut world = well(3);
-    world.0.spec.size = 1;
+    world.0.spec.cluster.size = 1;
     world.0.generation += 1;
     for member in &mut world.2.members {
         if let Health::Serving(serving) = &mut member.health {
@@ -59,7 +59,7 @@ fn a_cluster_of_one_that_moves_sends_its_clients_to_the_new_member_before_the_ol
     world.2.members.remove(2);
     world.2.membership.as_mut().unwrap().remove(2);
     world.1.members[1].subnet_id = "subnet-elsewhere".to_owned();
-    world.0.spec.subnet_ids = vec!["subnet-elsewhere".to_owned()];
+    world.0.spec.cluster.subnet_ids = vec!["subnet-elsewhere".to_owned()];
     pass_to(&mut world, &[1], &[0]);
     assert_eq!(decided(&world), Step::Act(Action::MoveClients { ordinal: 0 }));
     pass_to(&mut world, &[1], &[]);

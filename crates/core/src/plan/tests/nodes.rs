@@ -73,7 +73,7 @@ fn clients_leave_a_minority_that_is_cut_off_without_waiting_for_an_election() {
 #[test]
 fn a_deletion_does_not_wait_for_a_lost_node() {
     let mut world = unreachable(3, 0);
-    (world.0.spec.deleting, world.2.endpoint.routed) = (true, false);
+    (world.0.spec.requests.deleting, world.2.endpoint.routed) = (true, false);
     assert_eq!(action(&world), Some(Action::AbandonMember { ordinal: 0 }));
 }
 

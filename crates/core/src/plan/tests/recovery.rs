@@ -73,7 +73,7 @@ impl State {
         let size = u8::try_from(self.kinds.len()).unwrap();
         let (mut instance, mut status) = (testing::instance(size), testing::status(size));
         instance.generation = 2;
-        instance.spec.recovery_asked = if self.asked { 2 } else { 0 };
+        instance.spec.requests.recovery_asked = if self.asked { 2 } else { 0 };
         (status.cluster_id, status.observed_generation) = (Some(CLUSTER), 1);
         let survivor = |ordinal| Survivor { ordinal, index: 7, revision: 7, complete_until: None, led: false };
         status.quorum = QuorumState::Lost(QuorumLoss {

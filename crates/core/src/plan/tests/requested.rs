@@ -17,7 +17,7 @@ type World = (Instance, Status, Observed);
 fn asked(kind: OperationKind, member: Option<u32>) -> World {
     let mut world = well(3);
     world.0.generation = 2;
-    world.0.spec.operation = Some(Operation { generation: 2, kind, member });
+    world.0.spec.cluster.operation = Some(Operation { generation: 2, kind, member });
     world
 }
 
@@ -97,7 +97,7 @@ fn an_unresponsive_member_restarts_on_request_and_no_other_does_meanwhile() {
 
 fn paused() -> World {
     let mut world = well(3);
-    world.0.spec.pause = Some(Pause { since: at(0), note: "a new disk".to_owned() });
+    world.0.spec.meta.pause = Some(Pause { since: at(0), note: "a new disk".to_owned() });
     world
 }
 

@@ -28,9 +28,14 @@ fn move_on(world: &mut World, ordinal: usize) {
 /// An upgrade of `size` members to `to`, of which the first `done` serve with it and the next one ended so many times.
 fn upgrading(size: u8, to: EtcdVersion, done: usize, quick_exits: u32) -> World {
     let mut world = well(size);
-    (world.0.generation, world.0.spec.version, world.0.spec.upgrades) = (2, to.clone(), 1);
-    let snapshot =
-        UpgradeSnapshot { version: to, upgrade: world.0.spec.upgrades, name: String::new(), bytes: 1, taken_at: at(0) };
+    (world.0.generation, world.0.spec.cluster.version, world.0.spec.requests.upgrades) = (2, to.clone(), 1);
+    let snapshot = UpgradeSnapshot {
+        version: to,
+        upgrade: world.0.spec.requests.upgrades,
+        name: String::new(),
+        bytes: 1,
+        taken_at: at(0),
+    };
     world.1.upgrade = UpgradeState::Secured(snapshot);
     (0..=done).for_each(|ordinal| move_on(&mut world, ordinal));
     world.1.members[done].moved_from = Some(OLD);
@@ -50,7 +55,7 @@ fn abandoned(ordinal: u32, back_to: Option<EtcdVersion>) -> Step {
 
 /// What the action records.
 fn abandon(world: &mut World, ordinal: usize) {
-    let (upgrade, version) = (world.0.spec.upgrades, world.0.spec.version.clone());
+    let (upgrade, version) = (world.0.spec.requests.upgrades, world.0.spec.cluster.version.clone());
     world.1.upgrade =
         UpgradeState::Abandoned(FailedUpgrade { upgrade, version, back_to: Some(OLD), reason: "".into(), at: at(NOW) });
     world.1.members[ordinal].run.version = OLD;
@@ -131,8 +136,8 @@ fn another_try_and_another_version_begin_anew() {
     let mut world = upgrading(3, PATCH, 0, MOST_QUICK_ENDS);
     abandon(&mut world, 0);
     assert_eq!(*world.1.version(&world.0.spec), OLD);
-    world.0.spec.upgrades += 1;
+    world.0.spec.requests.upgrades += 1;
     assert_eq!(*world.1.version(&world.0.spec), PATCH);
-    (world.0.spec.upgrades, world.0.spec.version) = (1, MINOR);
+    (world.0.spec.requests.upgrades, world.0.spec.cluster.version) = (1, MINOR);
     assert_eq!(*world.1.version(&world.0.spec), MINOR);
 }

@@ -200,7 +200,7 @@ impl State {
 
     /// Makes `built`, which was built of a state of the same size, that of this one. Cheaper than building anew.
     pub fn update(&self, (instance, status, observed): &mut (Instance, Status, Observed)) {
-        instance.spec.deleting = self.deleting;
+        instance.spec.requests.deleting = self.deleting;
         if self.placed != status.endpoint.is_some() {
             *status = if self.placed { testing::status(self.size) } else { Status::default() };
         }

@@ -59,7 +59,7 @@ impl Handler<ScanEtcdBackups> for Service {
         let mut buckets = BTreeSet::from([None]);
         buckets.extend(policies.iter().map(|policy| policy.settings.cos_bucket_name.as_deref()));
         buckets.extend(recorded.iter().map(|snapshot| snapshot.bucket.as_deref()));
-        buckets.insert(instance.spec.backup.cos_bucket_name.as_deref());
+        buckets.insert(instance.spec.cluster.backup.cos_bucket_name.as_deref());
         let (mut stored, mut unreadable) = (Vec::new(), Vec::new());
         for bucket in &buckets {
             match self.storage.list(id, *bucket).await {

@@ -42,7 +42,7 @@ impl Handler<DescribeEtcdBackups> for Service {
             let policies = self.view.policies_of(&instance.id);
             policies.iter().map(|policy| shown_policy(instance, policy, context.now)).collect()
         });
-        let restore = instance.as_ref().and_then(|instance| instance.spec.restore.as_ref());
+        let restore = instance.as_ref().and_then(|instance| instance.spec.requests.restore.as_ref());
         let restoring = restore.and_then(|restore| {
             let transferred = self.storage.transferred(&restore.id)?;
             Some(EtcdRestoreTransfer {

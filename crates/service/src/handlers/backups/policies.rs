@@ -165,7 +165,7 @@ impl Service {
         self.retry(id, || async {
             let _alone = self.queues.enter(id).await;
             let instance = self.stored(context, id).await?;
-            if instance.value.spec.deleting {
+            if instance.value.spec.requests.deleting {
                 return Err(being_deleted(&instance.value.id));
             }
             let key = records::policy_key(&instance.value.id, name);

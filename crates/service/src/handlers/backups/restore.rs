@@ -10,7 +10,7 @@ use cetcd_api::{
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Status,
     backup::{Contents, Outline, Snapshot, SnapshotState},
-    instance::{Auth, CredentialsSpec, DEFAULT_SIZE, LARGEST_QUOTA, Restore, Spec},
+    instance::{Auth, ClusterSpec, DEFAULT_SIZE, LARGEST_QUOTA, Meta, Requests, Restore, Spec},
     reason::Fact,
     recovery::QuorumState,
     task::TaskKind,
@@ -91,11 +91,11 @@ impl Service {
         restore: &Restore,
     ) -> Result<(), Error> {
         let change = |instance: &mut Instance| {
-            check_version(contents, &instance.spec.version)?;
+            check_version(contents, &instance.spec.cluster.version)?;
             if !restore.skip_backup {
                 self.require_writable_storage(instance)?;
             }
-            instance.spec.restore = Some(restore.clone());
+            instance.spec.requests.restore = Some(restore.clone());
             Ok(())
         };
         self.retry(id.as_str(), || async {
@@ -160,14 +160,15 @@ impl Service {
         let vpcs = || self.networks.0.iter().filter_map(|vpc| self.networks.vpc(region, &vpc.id));
         let named_subnet = subnets.iter().flatten().chain(&service).next();
         let implied = named_subnet.and_then(|id| vpcs().find(|vpc| vpc.subnet(id).is_some()));
-        let inherited = like.and_then(|spec| self.networks.vpc(region, &spec.vpc_id));
+        let inherited = like.and_then(|spec| self.networks.vpc(region, &spec.cluster.vpc_id));
         let vpc_id =
             given(&target.vpc_id).or_else(|| Some(implied.or(inherited).or_else(|| vpcs().next())?.id.clone()));
         let vpc_id = vpc_id.ok_or_else(|| Error::missing_parameter("NewInstance.VpcId"))?;
         let all: Vec<String> =
             self.networks.vpc(region, &vpc_id).iter().flat_map(|vpc| &vpc.subnets).map(|one| one.id.clone()).collect();
-        let own = like.map(|spec| spec.subnet_ids.clone()).filter(|own| own.iter().all(|id| all.contains(id)));
-        let service = service.or_else(|| like.map(|spec| spec.service_subnet_id.clone()).filter(|id| all.contains(id)));
+        let own = like.map(|spec| spec.cluster.subnet_ids.clone()).filter(|own| own.iter().all(|id| all.contains(id)));
+        let service =
+            service.or_else(|| like.map(|spec| spec.cluster.service_subnet_id.clone()).filter(|id| all.contains(id)));
         let subnets = subnets.or(own).unwrap_or(all);
         let service = service.or_else(|| subnets.first().cloned()).unwrap_or_default();
         parameters::check_subnet(parameters::check_subnets(&vpc_id, &subnets, region, &self.networks)?, &service)?;
@@ -190,7 +191,7 @@ impl Service {
         let like = self.original(context, &restore.source, contents);
         let spec = self.spec_of(&there, target, contents, like, restore)?;
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
-        let like = spec.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
+        let like = spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
         let like = like.unwrap_or_default();
         let watch = if self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
         let wanted = Wanted { spec, backup_password: None, watch };
@@ -210,43 +211,44 @@ impl Service {
         let (vpc_id, subnet_ids, service_subnet_id) = self.network_of(&there.region, target, like)?;
         let version = match target.etcd_version.as_deref().filter(|text| !text.is_empty()) {
             Some(text) => parameters::version(text, &self.offered())?,
-            None => like.map_or_else(|| self.version_for(contents), |spec| spec.version.clone()),
+            None => like.map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone()),
         };
         check_version(contents, &version)?;
         let size = match (target.size, like) {
             (Some(size), _) => parameters::size(size, "NewInstance.Size")?,
-            (None, Some(spec)) => spec.size,
+            (None, Some(spec)) => spec.cluster.size,
             (None, None) => DEFAULT_SIZE,
         };
         let mut base = like.cloned().unwrap_or_else(|| Spec::new(version.clone()));
         Settings::try_from(target)?.apply(&mut base)?;
         // A database that is full is a little larger than its quota, and no storage is large enough for it.
         if base.quota_bytes() < contents.bytes.min(LARGEST_QUOTA) {
-            return Err(too_small(base.disk_size_gb, contents.bytes));
+            return Err(too_small(base.cluster.disk_size_gb, contents.bytes));
         }
         Ok(Spec {
-            name: target.name.clone(),
-            description: String::new(),
-            pause: None,
-            operation: None,
-            vpc_id,
-            service_subnet_id,
-            subnet_ids,
-            version,
-            size,
-            deletion_protection: false,
-            deleting: false,
-            // What the snapshot holds decides: the passwords of another instance are not this one's.
-            auth: Auth::default(),
-            // Its CA is new: no rotation of the other's is owed.
-            credentials: CredentialsSpec::default(),
-            delete_backups: false,
-            recovery_asked: 0,
-            restore: Some(restore),
-            // The request does not ask for the new one to be reached from outside.
-            internet: None,
-            upgrades: 0,
-            ..base
+            meta: Meta {
+                name: target.name.clone(),
+                description: String::new(),
+                pause: None,
+                deletion_protection: false,
+                delete_backups: false,
+                ..base.meta
+            },
+            cluster: ClusterSpec {
+                operation: None,
+                vpc_id,
+                service_subnet_id,
+                subnet_ids,
+                version,
+                size,
+                // What the snapshot holds decides: the passwords of another instance are not this one's.
+                auth: Auth::default(),
+                // The request does not ask for the new one to be reached from outside.
+                internet: None,
+                ..base.cluster
+            },
+            requests: Requests { restore: Some(restore), ..Requests::default() },
+            hosting: base.hosting,
         })
     }
 }

@@ -42,7 +42,7 @@ impl Handler<CreateEtcdSnapshot> for Service {
             let current = self.stored(context, &request.instance_id).await?;
             let instance = &current.value;
             let id = &instance.id;
-            if instance.spec.deleting {
+            if instance.spec.requests.deleting {
                 return Err(being_deleted(id));
             }
             if self.view.status(id).is_none_or(|status| status.cluster_id.is_none()) {

@@ -12,7 +12,7 @@ use cetcd_core::{Instance, lease::Lease, task::TaskKind};
 use crate::{Context, Handler, Service};
 
 fn lease(context: &Context, instance: &Instance) -> Option<Lease> {
-    instance.spec.charge.lease(instance.created_at, context.now)
+    instance.spec.meta.charge.lease(instance.created_at, context.now)
 }
 
 impl Handler<RenewEtcdInstance> for Service {
@@ -30,7 +30,7 @@ impl Handler<RenewEtcdInstance> for Service {
                     format!("实例 `{id}` 按小时计费，无法续费。如需改为预付费，请调用 ModifyEtcdConfiguration 并将 `ChargeType` 设为 PREPAID。"),
                 ));
             }
-            instance.spec.charge = instance.spec.charge.renewed(request.period, instance.created_at, context.now);
+            instance.spec.meta.charge = instance.spec.meta.charge.renewed(request.period, instance.created_at, context.now);
             Ok(())
         })
         .await?;
@@ -46,7 +46,7 @@ impl Handler<DescribeEtcdCharge> for Service {
         request: DescribeEtcdChargeRequest,
     ) -> Result<DescribeEtcdChargeResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        let charge = &instance.spec.charge;
+        let charge = &instance.spec.meta.charge;
         Ok(DescribeEtcdChargeResponse {
             charge_type: charge.kind.clone(),
             period: charge.period,

@@ -118,10 +118,10 @@ impl Service {
     /// The certificates of an instance whose CA can issue one to a client now.
     async fn issuing(&self, instance: &Instance) -> Result<Record<InstanceCertificates>, Error> {
         let id = &instance.id;
-        if instance.spec.deleting {
+        if instance.spec.requests.deleting {
             return Err(being_deleted(id));
         }
-        if !(instance.spec.security.https && instance.spec.security.client_cert_auth) {
+        if !(instance.spec.cluster.security.https && instance.spec.cluster.security.client_cert_auth) {
             return Err(asks_for_none(id));
         }
         match self.certificates(id).await? {

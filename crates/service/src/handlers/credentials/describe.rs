@@ -19,7 +19,7 @@ impl Handler<DescribeEtcdCredentials> for Service {
         request: DescribeEtcdCredentialsRequest,
     ) -> Result<DescribeEtcdCredentialsResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        let issued = if instance.spec.security.https { self.certificates(&instance.id).await? } else { None };
+        let issued = if instance.spec.cluster.security.https { self.certificates(&instance.id).await? } else { None };
         let credentials = issued.map(|Record { value: all, .. }| EtcdCredential {
             ca_cert: Some(all.trusted()),
             cert: Some(all.client.cert),

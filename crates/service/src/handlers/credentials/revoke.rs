@@ -103,7 +103,7 @@ impl Service {
     /// Members that an earlier release started read no list.
     fn require_members_that_refuse(&self, instance: &Instance) -> Result<(), Error> {
         let id = &instance.id;
-        if instance.spec.deleting {
+        if instance.spec.requests.deleting {
             return Err(being_deleted(id));
         }
         let status = self.view.status(id);

@@ -19,7 +19,7 @@ impl Handler<RotateEtcdCredentials> for Service {
         let overlap_seconds = request.overlap_seconds.unwrap_or(self.overlap_seconds);
         self.converge(context, &request.instance_id, TaskKind::RotateCredentials, |instance| {
             let rotation = self.view.status(&instance.id).map_or_else(Rotation::default, |status| status.rotation);
-            let credentials = &mut instance.spec.credentials;
+            let credentials = &mut instance.spec.requests.credentials;
             match rotation.overlap_since {
                 Some(_) if ends => credentials.end_overlap = rotation.trust,
                 None if ends => {}

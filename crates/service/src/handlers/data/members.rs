@@ -44,7 +44,7 @@ fn applied(status: &MemberStatus) -> u64 {
 }
 
 fn shown(instance: &Instance, record: &MemberRecord, status: Option<&MemberStatus>, furthest: u64) -> EtcdMemberState {
-    let scheme = if instance.spec.security.https { "https" } else { "http" };
+    let scheme = if instance.spec.cluster.security.https { "https" } else { "http" };
     let role = |status: &MemberStatus| match (status.leader_id == Some(status.member_id), status.learner) {
         (true, _) => "Leader",
         (false, true) => "Learner",

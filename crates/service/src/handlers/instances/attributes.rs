@@ -67,11 +67,11 @@ impl Handler<DisableEtcdAuth> for Service {
         if self.auth_is_on(&instance).await != Some(false) {
             let change = |instance: &mut Instance| {
                 let spec = &mut instance.spec;
-                (spec.auth.enabled, spec.auth.off_asked) = (None, instance.generation + 1);
-                if spec.internet.is_some() && !is_guarded(spec.security, spec.auth) {
+                (spec.cluster.auth.enabled, spec.cluster.auth.off_asked) = (None, instance.generation + 1);
+                if spec.cluster.internet.is_some() && !is_guarded(spec.cluster.security, spec.cluster.auth) {
                     return Err(needs_auth(&instance.id));
                 }
-                if spec.deleting { Err(being_deleted(&instance.id)) } else { Ok(()) }
+                if spec.requests.deleting { Err(being_deleted(&instance.id)) } else { Ok(()) }
             };
             self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, change).await?;
         }
@@ -97,28 +97,28 @@ impl Service {
         let before = instance.spec.clone();
         let spec = &mut instance.spec;
         if let Some(name) = &request.name {
-            spec.name.clone_from(name);
+            spec.meta.name.clone_from(name);
         }
         if let Some(description) = &request.description {
-            spec.description.clone_from(description);
+            spec.meta.description.clone_from(description);
         }
         if let Some(subnets) = request.subnet_ids.as_ref().filter(|subnets| !subnets.is_empty()) {
-            parameters::check_subnets(&spec.vpc_id, subnets, &instance.region, &self.networks)?;
-            spec.subnet_ids.clone_from(subnets);
+            parameters::check_subnets(&spec.cluster.vpc_id, subnets, &instance.region, &self.networks)?;
+            spec.cluster.subnet_ids.clone_from(subnets);
         }
         if let Some(delete_backups) = request.enable_delete_cos {
-            spec.delete_backups = delete_backups;
+            spec.meta.delete_backups = delete_backups;
         }
         if let Some(generation) = password_generation {
-            spec.auth.password_generation = generation;
+            spec.cluster.auth.password_generation = generation;
         }
         if request.enable_auth == Some(true) {
-            if spec.auth.password_generation == 0 {
+            if spec.cluster.auth.password_generation == 0 {
                 return Err(no_password(&instance.id));
             }
-            spec.auth.enabled = Some(true);
+            spec.cluster.auth.enabled = Some(true);
         }
-        if spec.deleting && *spec != before {
+        if spec.requests.deleting && *spec != before {
             return Err(being_deleted(&instance.id));
         }
         Ok(())
@@ -126,7 +126,7 @@ impl Service {
 
     /// Whether etcd's authentication is on: as the owner wants it, else as a member says; `None` where none does.
     async fn auth_is_on(&self, instance: &Instance) -> Option<bool> {
-        if instance.spec.auth.enabled == Some(true) {
+        if instance.spec.cluster.auth.enabled == Some(true) {
             return Some(true);
         }
         let members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();

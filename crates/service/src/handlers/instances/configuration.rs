@@ -29,7 +29,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
         request: ModifyEtcdConfigurationRequest,
     ) -> Result<ModifyEtcdConfigurationResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        let vpc = self.networks.vpc(&instance.region, &instance.spec.vpc_id);
+        let vpc = self.networks.vpc(&instance.region, &instance.spec.cluster.vpc_id);
         let watch = request.monitor_settings.map(|wanted| selection::watch(wanted, vpc)).transpose()?.flatten();
         let compaction = request.auto_compaction_settings.map(parameters::auto_compaction).transpose()?;
         let sizing = request.instance_config.map(|config| {
@@ -46,7 +46,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
         let charge = match (request.charge_type, request.prepaid_config) {
             (None, None) => None,
             // The settings of a period alone are about the way that the instance is paid for already.
-            (None, Some(_)) if instance.spec.charge.kind != lease::PREPAID => None,
+            (None, Some(_)) if instance.spec.meta.charge.kind != lease::PREPAID => None,
             (None, prepaid) => Some(parameters::charge(Some(ChargeType::Prepaid), prepaid, "PrepaidConfig")?),
             (kind, prepaid) => Some(parameters::charge(kind, prepaid, "PrepaidConfig")?),
         };
@@ -68,23 +68,23 @@ impl Handler<ModifyEtcdConfiguration> for Service {
             let alter = |instance: &mut Instance| {
                 let spec = &mut instance.spec;
                 if let Some(compaction) = &compaction {
-                    spec.auto_compaction.clone_from(compaction);
+                    spec.cluster.auto_compaction.clone_from(compaction);
                 }
                 if let Some((resources, size)) = sizing {
-                    spec.resources = Some(resources);
-                    spec.size = size;
+                    spec.cluster.resources = Some(resources);
+                    spec.cluster.size = size;
                 }
                 if let Some(charge) = &charge {
                     // What is paid for already is not lost to other settings of the period.
                     let paid_until = match charge.period {
-                        Some(_) if spec.charge.kind == lease::PREPAID => spec.charge.paid_until,
+                        Some(_) if spec.meta.charge.kind == lease::PREPAID => spec.meta.charge.paid_until,
                         Some(period) => lease::after(context.now, period),
                         None => None,
                     };
-                    spec.charge = Charge { paid_until, ..Charge::clone(charge) };
+                    spec.meta.charge = Charge { paid_until, ..Charge::clone(charge) };
                 }
                 if let Some(monitor) = &monitor {
-                    spec.monitor.clone_from(monitor);
+                    spec.cluster.monitor.clone_from(monitor);
                 }
                 Ok(())
             };

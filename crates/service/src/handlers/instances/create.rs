@@ -6,7 +6,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
-    instance::{DEFAULT_DISK_SIZE_GB, Spec},
+    instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, Hosting, Meta, Requests, Spec},
     network::{Networks, Vpc},
     task::TaskKind,
 };
@@ -51,26 +51,33 @@ impl Wanted {
         let (backup, backup_password) = advanced.backup_settings.map_or_else(Default::default, parameters::backup);
         let charge = parameters::charge(request.charge_type, request.charge_prepaid, "ChargePrepaid")?;
         let spec = Spec {
-            name: request.name,
-            description: request.description.unwrap_or_default(),
-            vpc_id: request.vpc_id,
-            service_subnet_id: request.service_subnet_id,
-            subnet_ids: request.subnet_ids,
-            size: parameters::size(request.size, "Size")?,
-            security,
-            auto_compaction,
-            backup,
-            // Chosen with the transaction that makes the instance.
-            monitor: None,
-            custom_domains: parameters::domains(advanced.custom_domains.as_deref().unwrap_or_default()),
-            custom_ips: parameters::addresses(advanced.custom_ips.as_deref(), "AdvancedSettings.CustomIPs")?,
-            charge,
-            disk_size_gb: match request.disk_size {
-                None => DEFAULT_DISK_SIZE_GB,
-                Some(size) => u32::try_from(size).map_err(|_| Error::wrong_value(size, "DiskSize"))?,
+            meta: Meta {
+                name: request.name,
+                description: request.description.unwrap_or_default(),
+                charge,
+                deletion_protection: request.deletion_protection.unwrap_or(false),
+                ..Meta::default()
             },
-            deletion_protection: request.deletion_protection.unwrap_or(false),
-            ..Spec::new(version)
+            cluster: ClusterSpec {
+                vpc_id: request.vpc_id,
+                service_subnet_id: request.service_subnet_id,
+                subnet_ids: request.subnet_ids,
+                size: parameters::size(request.size, "Size")?,
+                security,
+                auto_compaction,
+                backup,
+                // Chosen with the transaction that makes the instance.
+                monitor: None,
+                custom_domains: parameters::domains(advanced.custom_domains.as_deref().unwrap_or_default()),
+                custom_ips: parameters::addresses(advanced.custom_ips.as_deref(), "AdvancedSettings.CustomIPs")?,
+                disk_size_gb: match request.disk_size {
+                    None => DEFAULT_DISK_SIZE_GB,
+                    Some(size) => u32::try_from(size).map_err(|_| Error::wrong_value(size, "DiskSize"))?,
+                },
+                ..ClusterSpec::new(version)
+            },
+            requests: Requests::default(),
+            hosting: Hosting::Process,
         };
         Ok(Self { spec, backup_password, watch: watch.flatten().unwrap_or_default() })
     }
@@ -125,14 +132,19 @@ impl Service {
         }
 
         let (monitor, extra) = self.choose(context, &wanted.watch).await?;
-        let kubernetes = self.networks.vpc(&context.region, &wanted.spec.vpc_id).and_then(Vpc::on_kubernetes);
+        let kubernetes = self.networks.vpc(&context.region, &wanted.spec.cluster.vpc_id).and_then(Vpc::on_kubernetes);
         let instance = Instance {
             id: InstanceId::draw(self.entropy.as_ref()),
             account: context.account.as_ref().to_owned(),
             region: context.region.as_ref().to_owned(),
             created_at: context.now,
             generation: 1,
-            spec: Spec { monitor, kubernetes, owner: ownership::owner(context), ..wanted.spec.clone() },
+            spec: Spec {
+                meta: Meta { owner: ownership::owner(context), ..wanted.spec.meta.clone() },
+                cluster: ClusterSpec { monitor, ..wanted.spec.cluster.clone() },
+                hosting: kubernetes.into(),
+                requests: wanted.spec.requests.clone(),
+            },
         };
         self.require_runtime(None, &instance.spec)?;
         let task = Task::accepted(self.entropy.uuid(), kind, &instance, context.now);

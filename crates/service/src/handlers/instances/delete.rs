@@ -28,14 +28,14 @@ impl Handler<DeleteEtcdInstance> for Service {
         self.retry(&request.instance_id, || async {
             let _alone = self.queues.enter(&request.instance_id).await;
             let current = self.stored(context, &request.instance_id).await?;
-            if current.value.spec.deleting {
+            if current.value.spec.requests.deleting {
                 return Ok(Some(DeleteEtcdInstanceResponse {}));
             }
-            if current.value.spec.deletion_protection {
+            if current.value.spec.meta.deletion_protection {
                 return Err(protected(&current.value));
             }
             let mut instance = current.value.clone();
-            instance.spec.deleting = true;
+            instance.spec.requests.deleting = true;
             crate::changes::ownership::require_owner(context, &current.value.spec, &instance.spec)?;
             instance.generation += 1;
             let txn = Txn::new()

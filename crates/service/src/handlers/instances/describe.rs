@@ -98,7 +98,7 @@ impl<'a> Conditions<'a> {
     fn hold_for(&self, instance: &Instance) -> bool {
         self.0.iter().all(|(attribute, values)| {
             let value = match attribute {
-                Attribute::Vpc => instance.spec.vpc_id.as_str(),
+                Attribute::Vpc => instance.spec.cluster.vpc_id.as_str(),
                 Attribute::Id => instance.id.as_str(),
             };
             values.iter().any(|wanted| wanted == value)
@@ -109,19 +109,19 @@ impl<'a> Conditions<'a> {
 fn shown(instance: &Instance, status: Option<&Status>, changing: Option<TaskKind>, now: Timestamp) -> Etcd {
     let spec = &instance.spec;
     // What members went back to, where an upgrade failed.
-    let version = status.map_or(&spec.version, |status| status.version(spec)).to_string();
+    let version = status.map_or(&spec.cluster.version, |status| status.version(spec)).to_string();
     let members = status.map_or_else(Vec::new, |status| {
         status.members.iter().map(|member| shown_member(&instance.id, member, &version)).collect()
     });
     Etcd {
         instance_id: instance.id.as_str().to_owned(),
-        name: spec.name.clone(),
-        description: Some(spec.description.clone()),
-        vpc_id: spec.vpc_id.clone(),
+        name: spec.meta.name.clone(),
+        description: Some(spec.meta.description.clone()),
+        vpc_id: spec.cluster.vpc_id.clone(),
         status: phase(instance, status, changing, now).as_str().to_owned(),
         members: Some(members),
         endpoint: status.and_then(|status| lookup::endpoint(instance, status)),
-        deletion_protection: Some(spec.deletion_protection),
+        deletion_protection: Some(spec.meta.deletion_protection),
         version,
     }
 }

@@ -33,24 +33,24 @@ impl Handler<EnableEtcdInternet> for Service {
         self.visible(context, &request.instance_id)?;
         let wanted = Internet { allowed: networks(&request.allowed_networks)? };
         self.converge(context, &request.instance_id, TaskKind::EnableInternet, |instance| {
-            if instance.spec.internet.as_ref() == Some(&wanted) {
+            if instance.spec.cluster.internet.as_ref() == Some(&wanted) {
                 return Ok(());
             }
             // On Kubernetes a load balancer gives the address.
-            let takes_port = instance.spec.kubernetes.is_none();
+            let takes_port = instance.spec.hosting.is_process();
             if takes_port && self.limits.public_ports == 0 {
                 return Err(not_configured());
             }
-            if !is_guarded(instance.spec.security, instance.spec.auth) {
+            if !is_guarded(instance.spec.cluster.security, instance.spec.cluster.auth) {
                 return Err(unguarded(&instance.id));
             }
             if takes_port
-                && instance.spec.internet.is_none()
+                && instance.spec.cluster.internet.is_none()
                 && self.open_instances(&instance.id) >= self.limits.public_ports
             {
                 return Err(no_port_left(self.limits.public_ports));
             }
-            instance.spec.internet = Some(wanted.clone());
+            instance.spec.cluster.internet = Some(wanted.clone());
             Ok(())
         })
         .await?;
@@ -69,7 +69,7 @@ impl Handler<DisableEtcdInternet> for Service {
         self.retry(id, || async {
             let overtakes = Overtakes::failing(TaskKind::EnableInternet, Fact::PublicAddressAbandoned);
             let close = |instance: &mut cetcd_core::Instance| {
-                instance.spec.internet = None;
+                instance.spec.cluster.internet = None;
                 Ok(())
             };
             let with = ChangeOptions { overtakes: Some(overtakes), ..ChangeOptions::default() };
@@ -88,13 +88,13 @@ impl Handler<DescribeEtcdInternet> for Service {
     ) -> Result<DescribeEtcdInternetResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let status = self.view.status(&instance.id);
-        let wanted = instance.spec.internet.as_ref();
+        let wanted = instance.spec.cluster.internet.as_ref();
         let serving = status.as_ref().and_then(|status| {
             status.conditions.iter().find(|condition| condition.kind == ConditionKind::PublicAddressServing)
         });
         let address = status.as_ref().and_then(|status| status.public.as_ref()).filter(|_| wanted.is_some());
         let open = address.is_some_and(|address| address.opened) && serving.is_some_and(|condition| condition.holds);
-        let scheme = if instance.spec.security.https { "https" } else { "http" };
+        let scheme = if instance.spec.cluster.security.https { "https" } else { "http" };
         let reason = serving.filter(|condition| !condition.holds).map(|condition| context.text(&condition.reason));
         Ok(DescribeEtcdInternetResponse {
             enabled: wanted.is_some(),
@@ -109,9 +109,9 @@ impl Handler<DescribeEtcdInternet> for Service {
 impl Service {
     /// How many others hold a public address, or are about to.
     fn open_instances(&self, id: &InstanceId) -> usize {
-        let others = self.view.instances_where(|other| other.id != *id && other.spec.kubernetes.is_none());
+        let others = self.view.instances_where(|other| other.id != *id && other.spec.hosting.is_process());
         let holds = |other: &InstanceId| self.view.status(other).is_some_and(|status| status.public.is_some());
-        others.iter().filter(|other| other.spec.internet.is_some() || holds(&other.id)).count()
+        others.iter().filter(|other| other.spec.cluster.internet.is_some() || holds(&other.id)).count()
     }
 }
 

@@ -33,11 +33,11 @@ impl Handler<PauseEtcdInstance> for Service {
     ) -> Result<PauseEtcdInstanceResponse, Error> {
         let since = Timestamp::from_second(context.now.as_second()).unwrap_or(context.now);
         self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
-            if instance.spec.deleting {
+            if instance.spec.requests.deleting {
                 return Err(being_deleted(&instance.id));
             }
             self.require_paid(instance)?;
-            let pause = instance.spec.pause.get_or_insert(Pause { since, note: String::new() });
+            let pause = instance.spec.meta.pause.get_or_insert(Pause { since, note: String::new() });
             if let Some(note) = &request.note {
                 pause.note.clone_from(note);
             }
@@ -55,7 +55,7 @@ impl Handler<ResumeEtcdInstance> for Service {
         request: ResumeEtcdInstanceRequest,
     ) -> Result<ResumeEtcdInstanceResponse, Error> {
         self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
-            instance.spec.pause = None;
+            instance.spec.meta.pause = None;
             Ok(())
         })
         .await?;
@@ -138,14 +138,14 @@ impl Service {
     ) -> Result<(), Error> {
         self.converge(context, id, TaskKind::ModifyConfiguration, |instance| {
             let member = member.map(|member| self.member(&instance.id, member)).transpose()?;
-            if kind == OperationKind::MoveLeader && instance.spec.size == 1 {
+            if kind == OperationKind::MoveLeader && instance.spec.cluster.size == 1 {
                 return Err(Error::new(
                     Code::OperationDenied,
                     format!("Leadership cannot be transferred: the instance `{id}` has only one member."),
                     format!("实例 `{id}` 只有一个成员，无法转移 Leader。"),
                 ));
             }
-            instance.spec.operation = Some(Operation { generation: instance.generation + 1, kind, member });
+            instance.spec.cluster.operation = Some(Operation { generation: instance.generation + 1, kind, member });
             Ok(())
         })
         .await
@@ -166,7 +166,7 @@ impl Service {
 
 /// Refuses to begin a change that would only wait for the end of a pause.
 pub(crate) fn require_unpaused(instance: &Instance) -> Result<(), Error> {
-    let Some(pause) = &instance.spec.pause else { return Ok(()) };
+    let Some(pause) = &instance.spec.meta.pause else { return Ok(()) };
     let (id, since) = (&instance.id, pause.since);
     Err(Error::new(
         Code::OperationDenied,

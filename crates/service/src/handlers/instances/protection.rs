@@ -20,7 +20,7 @@ impl Handler<EnableEtcdInstanceDeletionProtection> for Service {
         request: EnableEtcdInstanceDeletionProtectionRequest,
     ) -> Result<EnableEtcdInstanceDeletionProtectionResponse, Error> {
         self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
-            if instance.spec.deleting {
+            if instance.spec.requests.deleting {
                 let id = &instance.id;
                 return Err(Error::new(
                     Code::UnsupportedOperation,
@@ -28,7 +28,7 @@ impl Handler<EnableEtcdInstanceDeletionProtection> for Service {
                     format!("实例 `{id}` 正在删除，无法再开启删除保护。"),
                 ));
             }
-            instance.spec.deletion_protection = true;
+            instance.spec.meta.deletion_protection = true;
             Ok(())
         })
         .await?;
@@ -43,7 +43,7 @@ impl Handler<DisableEtcdInstanceDeletionProtection> for Service {
         request: DisableEtcdInstanceDeletionProtectionRequest,
     ) -> Result<DisableEtcdInstanceDeletionProtectionResponse, Error> {
         self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
-            instance.spec.deletion_protection = false;
+            instance.spec.meta.deletion_protection = false;
             Ok(())
         })
         .await?;

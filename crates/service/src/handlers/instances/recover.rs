@@ -36,14 +36,14 @@ impl Handler<RecoverEtcdInstance> for Service {
             let current = self.stored(context, &request.instance_id).await?;
             self.require_view(current.revision).await?;
             let mut instance = current.value;
-            if instance.spec.deleting {
+            if instance.spec.requests.deleting {
                 return Err(being_deleted(&instance.id));
             }
             require_unpaused(&instance)?;
             let status = self.view.status(&instance.id);
             let answer = shown(context, &instance, status.as_deref());
             let observed = status.as_ref().map_or(0, |status| status.observed_generation);
-            if instance.spec.recovery_asked > observed
+            if instance.spec.requests.recovery_asked > observed
                 || status.as_ref().is_some_and(|status| status.quorum.recovery().is_some())
             {
                 return Ok(Some(answer));
@@ -52,7 +52,7 @@ impl Handler<RecoverEtcdInstance> for Service {
                 return Err(nothing_to_recover(&instance, status.as_deref()));
             }
             instance.generation += 1;
-            instance.spec.recovery_asked = instance.generation;
+            instance.spec.requests.recovery_asked = instance.generation;
             let txn = Txn::new()
                 .when(Compare::mod_revision(records::instance_key(&instance.id), current.revision))
                 .then(records::put_instance(&instance));

@@ -27,7 +27,7 @@ impl Handler<ResizeEtcdInstance> for Service {
     ) -> Result<ResizeEtcdInstanceResponse, Error> {
         let size = parameters::size(request.size, "Size")?;
         self.converge(context, &request.instance_id, TaskKind::ResizeInstance, |instance| {
-            instance.spec.size = size;
+            instance.spec.cluster.size = size;
             Ok(())
         })
         .await?;
@@ -46,7 +46,7 @@ impl Handler<UpgradeEtcdInstance> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         let version = parameters::version(&request.etcd_version, &self.offered())?;
         let status = self.view.status(&instance.id);
-        if version == *status.as_ref().map_or(&instance.spec.version, |status| status.version(&instance.spec)) {
+        if version == *status.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)) {
             return Ok(UpgradeEtcdInstanceResponse {});
         }
         self.require_unchanging(&instance)?;
@@ -54,10 +54,11 @@ impl Handler<UpgradeEtcdInstance> for Service {
         self.converge(context, &request.instance_id, TaskKind::UpgradeInstance, |instance| {
             // From what members run, which is not what was wanted where an upgrade failed. To try that again is another.
             let from = self.view.status(&instance.id);
-            let from = from.as_ref().map_or(&instance.spec.version, |status| status.version(&instance.spec)).clone();
+            let from =
+                from.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)).clone();
             upgrade::check(&from, &version).map_err(|refusal| refused(refusal, &from, &version))?;
-            instance.spec.version = version.clone();
-            instance.spec.upgrades += 1;
+            instance.spec.cluster.version = version.clone();
+            instance.spec.requests.upgrades += 1;
             Ok(())
         })
         .await?;

@@ -20,12 +20,12 @@ impl Service {
 
     /// Refuses what the runtime of an instance cannot do. `before` is absent for a new one.
     pub(crate) fn require_runtime(&self, before: Option<&Spec>, wanted: &Spec) -> Result<(), Error> {
-        let in_pods = wanted.kubernetes.is_some();
-        if !self.images.is_empty() && before.is_none_or(|before| before.version != wanted.version) {
+        let in_pods = wanted.hosting.kubernetes().is_some();
+        if !self.images.is_empty() && before.is_none_or(|before| before.cluster.version != wanted.cluster.version) {
             let offered = if in_pods { self.images.clone() } else { self.versions.available() };
-            parameters::version(&wanted.version.to_string(), &offered)?;
+            parameters::version(&wanted.cluster.version.to_string(), &offered)?;
         }
-        if in_pods && wanted.monitor.as_ref().is_some_and(|monitor| monitor.prometheus.is_some()) {
+        if in_pods && wanted.cluster.monitor.as_ref().is_some_and(|monitor| monitor.prometheus.is_some()) {
             return Err(Error::new(
                 Code::UnsupportedOperation,
                 "`MonitorSettings` is not supported on Kubernetes, where the cluster's own Prometheus scrapes the members. Remove it, and set `monitoring.enabled` in the Helm chart.",

@@ -35,14 +35,18 @@ impl Handler<ModifyEtcdSettings> for Service {
             let before = instance.spec.clone();
             settings.apply(&mut instance.spec)?;
             if let Some(window) = &window {
-                instance.spec.window.clone_from(window);
+                instance.spec.meta.window.clone_from(window);
             }
-            instance.spec.auto_patch =
-                request.auto_upgrade.map_or(before.auto_patch, |auto| auto == AutoUpgrade::Patch);
-            if instance.spec.disk_size_gb < before.disk_size_gb {
-                return Err(shrinks(before.disk_size_gb));
+            instance.spec.meta.auto_patch =
+                request.auto_upgrade.map_or(before.meta.auto_patch, |auto| auto == AutoUpgrade::Patch);
+            if instance.spec.cluster.disk_size_gb < before.cluster.disk_size_gb {
+                return Err(shrinks(before.cluster.disk_size_gb));
             }
-            if instance.spec.deleting && instance.spec != before { Err(being_deleted(&instance.id)) } else { Ok(()) }
+            if instance.spec.requests.deleting && instance.spec != before {
+                Err(being_deleted(&instance.id))
+            } else {
+                Ok(())
+            }
         };
         self.converge(context, &request.instance_id, TaskKind::ModifyConfiguration, change).await?;
         Ok(ModifyEtcdSettingsResponse {})
@@ -72,20 +76,20 @@ impl Handler<DescribeEtcdConfiguration> for Service {
         });
         Ok(DescribeEtcdConfigurationResponse {
             applied: status.as_ref().is_some_and(|status| status.observed_generation >= instance.generation),
-            disk_size: spec.disk_size_gb.into(),
+            disk_size: spec.cluster.disk_size_gb.into(),
             quota_bytes: run.quota_bytes,
-            custom_domains: spec.custom_domains.join(","),
-            custom_ips: spec.custom_ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
+            custom_domains: spec.cluster.custom_domains.join(","),
+            custom_ips: spec.cluster.custom_ips.iter().map(ToString::to_string).collect::<Vec<_>>().join(","),
             max_request_bytes: tuning.max_request_bytes.unwrap_or_default(),
             max_txn_ops: tuning.max_txn_ops.unwrap_or_default(),
             snapshot_count: tuning.snapshot_count.unwrap_or_default(),
             heartbeat_interval: tuning.heartbeat_interval.unwrap_or_default(),
             election_timeout: tuning.election_timeout.unwrap_or_default(),
-            size: spec.size.into(),
-            subnet_ids: spec.subnet_ids.clone(),
-            service_subnet_id: spec.service_subnet_id.clone(),
-            maintenance_window: spec.window.as_ref().map_or("", OwnWindow::as_str).to_owned(),
-            auto_upgrade: if spec.auto_patch { AutoUpgrade::Patch } else { AutoUpgrade::Off },
+            size: spec.cluster.size.into(),
+            subnet_ids: spec.cluster.subnet_ids.clone(),
+            service_subnet_id: spec.cluster.service_subnet_id.clone(),
+            maintenance_window: spec.meta.window.as_ref().map_or("", OwnWindow::as_str).to_owned(),
+            auto_upgrade: if spec.meta.auto_patch { AutoUpgrade::Patch } else { AutoUpgrade::Off },
             auto_compaction_settings: compaction,
             security_settings: Some(EtcdSecuritySettings {
                 https: Some(run.security.https),
@@ -140,15 +144,15 @@ impl TryFrom<&EtcdRestoreTarget> for Settings {
 impl Settings {
     /// Writes what is named into `spec`.
     pub fn apply(&self, spec: &mut Spec) -> Result<(), Error> {
-        spec.disk_size_gb = self.disk_size_gb.unwrap_or(spec.disk_size_gb);
+        spec.cluster.disk_size_gb = self.disk_size_gb.unwrap_or(spec.cluster.disk_size_gb);
         if let Some(domains) = &self.custom_domains {
-            spec.custom_domains.clone_from(domains);
+            spec.cluster.custom_domains.clone_from(domains);
         }
         if let Some(addresses) = &self.custom_ips {
-            spec.custom_ips.clone_from(addresses);
+            spec.cluster.custom_ips.clone_from(addresses);
         }
-        spec.tuning = self.tuning.or(spec.tuning);
-        match spec.tuning.too_short_election() {
+        spec.cluster.tuning = self.tuning.or(spec.cluster.tuning);
+        match spec.cluster.tuning.too_short_election() {
             Some(least) => Err(too_short(least)),
             None => Ok(()),
         }

@@ -46,7 +46,7 @@ impl Service {
             return Err(has_ended(&task));
         }
         let current = self.stored(context, task.instance.as_str()).await?;
-        if current.value.spec.deleting {
+        if current.value.spec.requests.deleting {
             return Err(being_deleted(&task.instance));
         }
         let status_key = records::status_key(&task.instance);
@@ -61,7 +61,7 @@ impl Service {
         let extra = self.watched_again(context, &current.value, &mut wanted).await;
         wanted.generation += 1;
         task.fail(Fact::Cancelled, context.now);
-        let kind = task.kind.way_back(wanted.spec.internet.is_some());
+        let kind = task.kind.way_back(wanted.spec.cluster.internet.is_some());
         let back = Task::accepted(self.entropy.uuid(), kind, &wanted, context.now);
         let txn = Txn::new()
             .when(Compare::mod_revision(key, revision))
@@ -76,14 +76,14 @@ impl Service {
 
     /// Sees that the Prometheus that is to watch the instance again goes on being there. Where it is gone, none does.
     async fn watched_again(&self, context: &Context, current: &Instance, wanted: &mut Instance) -> ExtraWrites {
-        let former = wanted.spec.monitor.as_ref().and_then(|monitor| monitor.prometheus.as_deref());
-        let Some(id) = former.filter(|_| wanted.spec.monitor != current.spec.monitor) else {
+        let former = wanted.spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.as_deref());
+        let Some(id) = former.filter(|_| wanted.spec.cluster.monitor != current.spec.cluster.monitor) else {
             return ExtraWrites::default();
         };
         if let Ok((_, extra)) = self.kept(context, id).await {
             return extra;
         }
-        wanted.spec.monitor = None;
+        wanted.spec.cluster.monitor = None;
         ExtraWrites::default()
     }
 }

@@ -381,14 +381,14 @@ impl State {
 
     /// Makes `built`, which was built of another state, that of this one. Cheaper than building anew.
     pub fn update(&self, (instance, status, observed): &mut (Instance, Status, Observed)) {
-        instance.spec.size = self.wanted;
-        instance.spec.credentials.rotations = self.rotate.into();
+        instance.spec.cluster.size = self.wanted;
+        instance.spec.requests.credentials.rotations = self.rotate.into();
         // Half-way, members are wanted to trust something else than before.
         status.rotation.trust = u32::from(self.handover != Handover::None);
         status.rotation.overlap_since = (self.handover == Handover::Overlap && !self.over).then(now);
         let wanted = status.run_config(&instance.spec);
         let former = self.former(&wanted);
-        let (version, upgrade) = (instance.spec.version.clone(), instance.spec.upgrades);
+        let (version, upgrade) = (instance.spec.cluster.version.clone(), instance.spec.requests.upgrades);
         status.cluster_id = Some(CLUSTER);
         status.upgrade = if self.snapshot {
             UpgradeState::Secured(UpgradeSnapshot { version, upgrade, name: String::new(), bytes: 1, taken_at: now() })
@@ -404,7 +404,7 @@ impl State {
         });
         let Access { wanted: enabled, on, given, applied } = self.access;
         let generation = 2;
-        instance.spec.auth = Auth {
+        instance.spec.cluster.auth = Auth {
             enabled: enabled.filter(|on| *on),
             off_asked: if enabled == Some(false) { instance.generation } else { 0 },
             password_generation: if given { generation } else { 0 },

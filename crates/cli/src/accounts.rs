@@ -1,0 +1,91 @@
+//! `cetcd account`: accounts, on the host of the service. It works on the store itself, whether the service runs or
+//! not; a running one follows within a second.
+
+use anyhow::{Context, Result};
+use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_service::accounts::{Sources, users};
+use cetcd_store::{Store, seal::Sealer};
+use clap::Subcommand;
+use ipnet::IpNet;
+use serde_json::json;
+
+use super::{
+    Global,
+    keys::{on_host, show},
+    output::{Format, inform, print},
+};
+use cetcd_server::system::SystemEntropy;
+
+/// Accounts.
+#[derive(Debug, Subcommand)]
+pub enum Accounts {
+    /// Create an account, isolated from all others, and a key pair for its root user
+    Create {
+        /// Display name of the account
+        name: String,
+    },
+    /// List accounts
+    List,
+    /// Disable all key pairs of an account. Its instances keep running
+    Disable {
+        /// Numeric ID of the account
+        account: String,
+    },
+    /// Restrict the source addresses that may use an account's key pairs. Without options, allow all addresses
+    Sources {
+        /// Numeric ID of the account
+        account: String,
+        /// Allow requests only from this network (repeatable)
+        #[arg(long = "allow", value_name = "NETWORK")]
+        allowed: Vec<IpNet>,
+        /// Deny requests from this network (repeatable)
+        #[arg(long = "deny", value_name = "NETWORK")]
+        denied: Vec<IpNet>,
+    },
+    /// Enable a disabled account
+    Enable {
+        /// Numeric ID of the account
+        account: String,
+    },
+}
+
+/// Runs one of them.
+pub fn run(global: &Global, command: Accounts) -> Result<()> {
+    on_host(global, async |state| apply(&state.store, &state.sealer, command, global.output).await)
+}
+
+async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Format) -> Result<()> {
+    match command {
+        Accounts::Create { name } => {
+            let new = users::create_account(store, &SystemEntropy, sealer, &name, SystemClock.now()).await;
+            let new = new.context("the account was not created")?;
+            show(format, &new)?;
+            inform!(
+                "Created account {} with a key pair. Save the secret key now. It will not be shown again.",
+                new.account
+            );
+        }
+        Accounts::List => {
+            let all = users::list_accounts(store).await?;
+            let rows = all.iter().map(|account| {
+                let state = if account.enabled { "enabled" } else { "disabled" };
+                let (number, name) = (account.account.clone(), account.name.clone());
+                vec![number, name, state.to_owned(), sources(&account.sources), account.created_at.to_string()]
+            });
+            print(format, &json!(all), &["account", "name", "state", "sources", "created"], rows.collect())?;
+        }
+        Accounts::Sources { account, allowed, denied } => {
+            users::set_sources(store, &account, &Sources { allowed, denied }).await?;
+        }
+        Accounts::Disable { account } => users::set_account_enabled(store, &account, false).await?,
+        Accounts::Enable { account } => users::set_account_enabled(store, &account, true).await?,
+    }
+    Ok(())
+}
+
+/// From where keys may be used, in a few words.
+fn sources(sources: &Sources) -> String {
+    let list = |networks: &[IpNet]| networks.iter().map(IpNet::to_string).collect::<Vec<_>>().join(" ");
+    let allowed = if sources.allowed.is_empty() { "all".to_owned() } else { list(&sources.allowed) };
+    if sources.denied.is_empty() { allowed } else { format!("{allowed}, except {}", list(&sources.denied)) }
+}

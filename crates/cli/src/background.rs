@@ -1,0 +1,170 @@
+//! The long-running commands: the service, the endpoint, and the wrapper that gives a process its own session.
+
+use std::{
+    ffi::OsString,
+    io::{self, IsTerminal},
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+};
+
+use anyhow::{Context, Result};
+use tokio::{
+    signal::unix::{SignalKind, signal},
+    sync::Notify,
+};
+use tokio_util::sync::CancellationToken;
+
+use super::{Global, output::inform};
+use cetcd_server::{
+    agent, log, serve,
+    settings::{Flags, Log},
+};
+
+/// Worker threads of the endpoint at most: it only copies bytes.
+const ENDPOINT_THREADS: usize = 4;
+
+/// Runs the service until SIGTERM or SIGINT, or until the terminal is closed that it was started in.
+pub fn serve(config: Option<&Path>, flags: Flags) -> Result<()> {
+    let settings = serve::settings(config, flags)?;
+    let _log = log::start(&settings.log)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("cetcd").build()?;
+    runtime.block_on(async {
+        let (stop, reload) = (CancellationToken::new(), Arc::new(Notify::new()));
+        let (asked, renewed) = (stop.clone(), Arc::clone(&reload));
+        let signalled = stop_signal()?;
+        let mut hangup = signal(SignalKind::hangup())?;
+        let had_terminal = io::stdin().is_terminal();
+        tokio::spawn(async move {
+            let hangup = async {
+                // Without a terminal it is how services are asked to read their files anew.
+                while hangup.recv().await.is_some() && (!had_terminal || io::stdin().is_terminal()) {
+                    renewed.notify_one();
+                }
+            };
+            tokio::select! {
+                () = signalled => {}
+                () = hangup => {}
+            }
+            asked.cancel();
+        });
+        tokio::spawn(log::keep_small(settings.log.rotate_mib));
+        Box::pin(serve::serve(settings, reload, stop)).await
+    })
+}
+
+/// Runs members for a service in another process until SIGTERM.
+pub fn agent(global: &Global, listen: SocketAddr, certificates: PathBuf, config: Option<&Path>) -> Result<()> {
+    let flags = Flags { data_dir: global.data_dir.clone(), ..Flags::default() };
+    let settings = serve::settings(config, flags)?;
+    let _log = log::start(&settings.log)?;
+    let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().thread_name("agent").build()?;
+    runtime.block_on(async {
+        let signalled = stop_signal()?;
+        tokio::spawn(log::keep_small(settings.log.rotate_mib));
+        agent::of_host(&settings, listen, certificates, signalled).await
+    })
+}
+
+/// What the containers of an instance on Kubernetes run.
+#[derive(Debug, clap::Subcommand)]
+pub enum Pod {
+    /// Copy this binary to a path that the next container can use
+    Install { to: PathBuf },
+    /// Run the agent of this pod
+    Run {
+        dir: PathBuf,
+        #[arg(long)]
+        certificates: PathBuf,
+        #[arg(long)]
+        port: u16,
+    },
+}
+
+/// Runs one of them; the agent until SIGTERM.
+pub fn pod(command: Pod) -> Result<()> {
+    match command {
+        Pod::Install { to } => std::fs::copy(std::env::current_exe()?, &to)
+            .map(drop)
+            .with_context(|| format!("cannot write {}", to.display())),
+        Pod::Run { dir, certificates, port } => {
+            let _log = log::start(&Log::default())?;
+            let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+            runtime.block_on(async { agent::of_pod(&dir, port, certificates, stop_signal()?).await })
+        }
+    }
+}
+
+/// Runs the endpoint of a host until SIGTERM.
+pub fn endpoint(dir: PathBuf) -> Result<()> {
+    let _log = log::start(&Log::default())?;
+    let_others_finish();
+    // A thread for every other core. Where there are few, one thread that passes on whatever is there does it with
+    // the fewest switches between the members, the clients and itself.
+    let cores = std::thread::available_parallelism().map_or(1, std::num::NonZero::get);
+    let runtime = match (cores / 2).min(ENDPOINT_THREADS) {
+        0 | 1 => tokio::runtime::Builder::new_current_thread().enable_all().build()?,
+        threads => tokio::runtime::Builder::new_multi_thread().worker_threads(threads).enable_all().build()?,
+    };
+    runtime.block_on(async {
+        let signalled = stop_signal()?;
+        cetcd_endpoint::run(cetcd_endpoint::Options::new(dir), signalled).await.context("the endpoint failed")
+    })
+}
+
+/// Runs the metrics proxy of a host until SIGTERM.
+pub fn metrics_proxy(dir: PathBuf, members: PathBuf) -> Result<()> {
+    let _log = log::start(&Log::default())?;
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    runtime.block_on(async {
+        let signalled = stop_signal()?;
+        let options = cetcd_metrics_proxy::Options::new(dir, members);
+        cetcd_metrics_proxy::run(options, signalled).await.context("the metrics proxy failed")
+    })
+}
+
+/// Asks the system to wake this process without interrupting the process that works on that core: a member that answers many
+/// clients at once finishes that first, and all its answers are passed on in one go. Threads made later inherit it.
+/// On a core that is idle nothing changes. See `docs/design/endpoint.md#cpu-scheduling`.
+#[cfg(target_os = "linux")]
+fn let_others_finish() {
+    use thread_priority::{
+        NormalThreadSchedulePolicy::Batch, ThreadPriority, ThreadSchedulePolicy, set_thread_priority_and_policy,
+        thread_native_id,
+    };
+    // The call sets the niceness as well: one that was chosen is left as it is.
+    if !rustix::process::getpriority_process(None).is_ok_and(|niceness| niceness == 0) {
+        return;
+    }
+    let unchanged = ThreadPriority::Os(thread_priority::ThreadPriorityOsValue::default());
+    let policy = ThreadSchedulePolicy::Normal(Batch);
+    if let Err(error) = set_thread_priority_and_policy(thread_native_id(), unchanged, policy) {
+        tracing::warn!(
+            "cannot lower the endpoint's scheduling priority, so it may preempt members and reduce throughput: {error:?}"
+        );
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+fn let_others_finish() {}
+
+/// Starts a session of its own and becomes the program.
+pub fn exec_session(program: &[OsString]) -> ExitCode {
+    let Some((program, arguments)) = program.split_first() else { return ExitCode::from(2) };
+    let error = cetcd_runtime_process::exec_session(program, arguments);
+    inform!("cetcd: cannot run {}: {error}", program.to_string_lossy());
+    ExitCode::from(127)
+}
+
+/// Ends at SIGTERM or SIGINT.
+pub(super) fn stop_signal() -> Result<impl Future<Output = ()>> {
+    let mut terminate = signal(SignalKind::terminate())?;
+    let mut interrupt = signal(SignalKind::interrupt())?;
+    Ok(async move {
+        tokio::select! {
+            _ = terminate.recv() => {}
+            _ = interrupt.recv() => {}
+        }
+    })
+}

@@ -1,0 +1,198 @@
+//! Which service is asked, and as whom: by a named context, else by flags, environment and the data directory.
+
+use std::{
+    collections::BTreeMap,
+    env, fs, io,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use cetcd_host::files::{private_dir, write_private};
+use cetcd_store::state::CREDENTIALS_FILE;
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+
+use super::{
+    Global,
+    client::Client,
+    output::{inform, print},
+};
+use cetcd_server::serve::ADDRESS_FILE;
+
+/// Contexts.
+#[derive(Debug, clap::Subcommand)]
+pub enum Contexts {
+    /// Test the current API address and key pair (from flags, environment or data directory) and save them as a context
+    Add {
+        /// Name of the context
+        name: String,
+    },
+    /// Select the context that commands use by default
+    Use {
+        /// Name of the context. Omit it to stop using a context
+        name: Option<String>,
+    },
+    /// List contexts
+    List,
+    /// Delete a context and its saved key pair
+    Delete {
+        /// Name of the context
+        name: String,
+    },
+}
+
+/// A service, and a user of it. It has no Debug: it holds a secret.
+#[derive(Serialize, Deserialize)]
+pub struct Context {
+    /// URL of the API.
+    pub endpoint: String,
+    /// Region, where a command names none.
+    pub region: String,
+    /// The CA of the API.
+    pub ca_file: Option<PathBuf>,
+    /// Names the key pair.
+    pub secret_id: String,
+    /// Its secret.
+    pub secret_key: String,
+    /// Of a temporary key pair.
+    pub token: Option<String>,
+}
+
+/// The file of contexts.
+#[derive(Default, Serialize, Deserialize)]
+#[serde(default)]
+struct Saved {
+    current: Option<String>,
+    contexts: BTreeMap<String, Context>,
+}
+
+fn variable(name: &str) -> Option<String> {
+    env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+impl Saved {
+    fn path() -> Option<PathBuf> {
+        let config = variable("XDG_CONFIG_HOME").or_else(|| Some(variable("HOME")? + "/.config"))?;
+        Some(Path::new(&config).join("cetcd/contexts.toml"))
+    }
+
+    fn read() -> Result<Self> {
+        let Some(path) = Self::path() else { return Ok(Self::default()) };
+        let text = match fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
+            read => read.with_context(|| format!("cannot read {}", path.display()))?,
+        };
+        // The parser would quote the line, which may hold a key.
+        toml::from_str(&text).map_err(|_| anyhow!("{} is invalid. Correct or delete it", path.display()))
+    }
+
+    fn write(&self) -> Result<()> {
+        let path = Self::path().context("cannot find the directory for contexts. Set HOME or XDG_CONFIG_HOME")?;
+        path.parent().map_or(Ok(()), private_dir)?;
+        write_private(&path, toml::to_string(self)?.as_bytes())
+            .with_context(|| format!("cannot write {}", path.display()))
+    }
+}
+
+fn unknown(name: &str) -> String {
+    format!("context {name} does not exist. List the contexts with `cetcd context list`")
+}
+
+impl Context {
+    /// The one that is meant. A context's key pair goes to its own endpoint and to no other.
+    pub fn of(global: &Global) -> Result<Self> {
+        if global.context.is_none() && global.names_a_service() {
+            return Self::unnamed(global);
+        }
+        let mut saved = Saved::read()?;
+        let Some(name) = global.context.as_ref().or(saved.current.as_ref()) else { return Self::unnamed(global) };
+        let context = saved.contexts.remove(name).with_context(|| unknown(name))?;
+        Ok(Self { region: global.region.clone().unwrap_or(context.region), ..context })
+    }
+
+    /// By flags and environment first, then by the data directory.
+    fn unnamed(global: &Global) -> Result<Self> {
+        let dir = global.data_dir();
+        let file = read_env(&dir.join(CREDENTIALS_FILE));
+        let named = |name: &str| variable(name).or_else(|| file.get(name).cloned());
+        let (Some(secret_id), Some(secret_key)) = (named("TENCENTCLOUD_SECRET_ID"), named("TENCENTCLOUD_SECRET_KEY"))
+        else {
+            bail!(
+                "no key pair found: {} has no {CREDENTIALS_FILE}. Set TENCENTCLOUD_SECRET_ID and \
+                 TENCENTCLOUD_SECRET_KEY, or pass the service's data directory with --data-dir",
+                dir.display()
+            );
+        };
+        let endpoint = match &global.endpoint {
+            Some(endpoint) => endpoint.clone(),
+            None => fs::read_to_string(dir.join(ADDRESS_FILE)).unwrap_or_else(|_| "http://127.0.0.1:8379".to_owned()),
+        };
+        let endpoint = endpoint.trim().trim_end_matches('/').to_owned();
+        let endpoint = if endpoint.contains("://") { endpoint } else { format!("http://{endpoint}") };
+        let region = global.region.clone().or_else(|| named("TENCENTCLOUD_REGION")).unwrap_or_default();
+        let ca_file = global.ca_file.clone().or_else(|| Some(dir.join("tls/ca.crt")).filter(|path| path.exists()));
+        // The data directory's key is long-term, also when a shell has exported it. The API refuses it with a token.
+        let token = variable("TENCENTCLOUD_TOKEN").filter(|_| file.get("TENCENTCLOUD_SECRET_ID") != Some(&secret_id));
+        Ok(Self { endpoint, region, ca_file, secret_id, secret_key, token })
+    }
+}
+
+/// The ID of the key pair that the service wrote to its data directory, if this user can read it.
+pub fn own_secret_id(dir: &Path) -> Option<String> {
+    read_env(&dir.join(CREDENTIALS_FILE)).remove("TENCENTCLOUD_SECRET_ID")
+}
+
+/// `NAME=value` lines; nothing where the file is not there.
+fn read_env(path: &Path) -> BTreeMap<String, String> {
+    let text = fs::read_to_string(path).unwrap_or_default();
+    let pairs = text.lines().filter_map(|line| line.split_once('='));
+    pairs.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect()
+}
+
+/// Runs one of the commands.
+pub fn run(global: &Global, command: Contexts) -> Result<()> {
+    ensure!(!global.dry_run, "`--dry-run` applies only to changes made through the API");
+    let mut saved = Saved::read()?;
+    match command {
+        Contexts::Add { name } => {
+            ensure!(
+                !saved.contexts.contains_key(&name),
+                "context {name} already exists. Remove it first with `cetcd context delete {name}`"
+            );
+            let mut context = Context::unnamed(global)?;
+            context.ca_file = context.ca_file.map(std::path::absolute).transpose()?;
+            Client::of(&context, global)?.call("GetCallerIdentity", &json!({}))?;
+            inform!(
+                "Added context {name} for {}. Make it the default with `cetcd context use {name}`.",
+                context.endpoint
+            );
+            saved.contexts.insert(name, context);
+        }
+        Contexts::Use { name } => {
+            if let Some(name) = &name {
+                ensure!(saved.contexts.contains_key(name), unknown(name));
+                if global.names_a_service() {
+                    inform!(
+                        "CETCD_ENDPOINT and CETCD_DATA_DIR override the default context. Unset them, or pass --context {name}."
+                    );
+                }
+            }
+            saved.current = name;
+        }
+        Contexts::Delete { name } => {
+            saved.contexts.remove(&name).with_context(|| unknown(&name))?;
+            saved.current.take_if(|current| *current == name);
+        }
+        Contexts::List => {
+            let shown = |(name, Context { endpoint, region, .. }): (&String, &Context)| {
+                let is_current = saved.current.as_ref() == Some(name);
+                let row =
+                    [name.as_str(), endpoint, region, if is_current { "*" } else { "" }].map(str::to_owned).to_vec();
+                (json!({ "Name": name, "Endpoint": endpoint, "Region": region, "Current": is_current }), row)
+            };
+            let (data, rows) = saved.contexts.iter().map(shown).unzip();
+            return print(global.output, &Value::Array(data), &["name", "endpoint", "region", "current"], rows);
+        }
+    }
+    saved.write()
+}

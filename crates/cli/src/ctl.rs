@@ -1,0 +1,58 @@
+//! `cetcd ctl`: the right etcdctl, with the right credentials.
+
+use std::{
+    ffi::OsString,
+    process::{Command, ExitCode},
+};
+
+use anyhow::{Context, Result};
+use cetcd_core::EtcdVersion;
+use cetcd_etcd::versions::Installer;
+
+use super::{Global, client::Client, credentials, output::text};
+use cetcd_server::serve::versions;
+
+/// Runs etcdctl against an instance.
+#[derive(Debug, clap::Args)]
+pub struct Ctl {
+    /// Name or ID of the instance
+    id: String,
+    /// Arguments to pass to etcdctl
+    #[arg(last = true, required = true)]
+    arguments: Vec<OsString>,
+}
+
+/// Runs etcdctl and answers its exit code. The credentials live in a private directory until it ends.
+pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
+    let client = &Client::open(global)?;
+    let version: EtcdVersion =
+        text(&client.instance(&ctl.id)?["Version"]).parse().map_err(|reason: String| anyhow::anyhow!(reason))?;
+    // Any user of the API runs this command, also one who may not read the service's data directory.
+    let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();
+    let settings = if is_operator { global.settings(None)? } else { global.settings_from(None)? };
+    let binaries = versions(&settings)?.binaries(&version);
+    let etcdctl = binaries.and_then(|binaries| binaries.etcdctl);
+    let etcdctl = etcdctl.with_context(|| {
+        format!(
+            "etcdctl {version} is not installed on this machine. Install it with `cetcd versions import BUNDLE`, or \
+             set CETCD_ETCD_VERSIONS_DIR to a directory that has it"
+        )
+    })?;
+    let dir = tempfile::Builder::new()
+        .prefix("cetcd-ctl-")
+        .tempdir()
+        .context("cannot create a private temporary directory")?;
+    let files = credentials::write(client, &ctl.id, dir.path())?;
+    let mut command = Command::new(&etcdctl);
+    if !version.at_least(3, 4) {
+        // Older ones speak the API of etcd 2 unless told; newer ones warn of the variable.
+        command.env("ETCDCTL_API", "3");
+    }
+    let status = command
+        .args(files.etcdctl_flags())
+        .args(&ctl.arguments)
+        .status()
+        .with_context(|| format!("cannot run {}", etcdctl.display()))?;
+    // 128 + n is how a shell tells that signal n ended a program; without a code there was a signal.
+    Ok(ExitCode::from(status.code().and_then(|code| u8::try_from(code).ok()).unwrap_or(130)))
+}

@@ -1,0 +1,296 @@
+//! `cetcd doctor`: whether the host is fit for etcd, and whether the service has what it needs.
+
+use std::{
+    fs,
+    io::Write,
+    net::TcpListener,
+    path::{Path, PathBuf},
+    process::ExitCode,
+    sync::Arc,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_backup::{Location, store::probe};
+use cetcd_controller::backups::StoredBackups;
+use cetcd_core::{
+    advisory,
+    backup::{Snapshot, StorageHealth},
+    condition::Severity,
+};
+use cetcd_etcd::{Installer, client::LiveAdmin};
+use cetcd_store::{Store, records, state::STORE_FILE};
+use serde_json::{Value, json};
+
+use super::{
+    Exit, Global,
+    client::Client,
+    output::{items, print, size, text},
+};
+use cetcd_server::{advisories, disks, serve, settings::Settings, state, storage};
+
+/// What etcd asks of a disk: 99 of 100 writes to its log are durable within this.
+const SYNC: Duration = Duration::from_millis(10);
+/// How long the disk is measured at most.
+const MEASURING: Duration = Duration::from_secs(3);
+
+/// Names the settings.
+#[derive(Debug, clap::Args)]
+pub struct Doctor {
+    /// The server's configuration file
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+/// What a check found, where it did not fail.
+enum Found {
+    Well(String),
+    Warning(String),
+}
+
+impl Found {
+    /// `seen`, with the advice where it is not well.
+    fn of(is_well: bool, seen: String, advice: &str) -> Self {
+        if is_well { Self::Well(seen) } else { Self::Warning(format!("{seen}; {advice}")) }
+    }
+}
+
+/// Prints every check.
+pub fn run(global: &Global, doctor: &Doctor) -> Result<ExitCode> {
+    let all = checks(global, doctor)?;
+    let rows = all.iter().map(|check| ["Name", "State", "Finding"].map(|field| text(&check[field])).to_vec());
+    print(global.output, &json!(all), &["check", "state", "finding"], rows.collect())?;
+    Ok(if all.iter().any(|check| check["State"] == "failed") { Exit::Differs.into() } else { ExitCode::SUCCESS })
+}
+
+/// Makes every check. One that cannot be made has failed.
+pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
+    let settings = global.settings(doctor.config.as_deref())?;
+    let dir = std::path::absolute(&settings.data_dir)?;
+    // Before the first start, the disk that it will be on.
+    let on_disk = dir.ancestors().find(|folder| folder.exists()).unwrap_or(&dir);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    let all = [
+        ("host", host()),
+        ("clock", clock(&dir)),
+        ("limits", limits(&settings)),
+        ("disk space", space(&settings, on_disk)),
+        ("disk speed", speed(on_disk)),
+        ("store", runtime.block_on(store(&dir))),
+        ("backups", runtime.block_on(backups(&settings, &dir))),
+        ("versions", versions(&settings)),
+        ("ports", ports()),
+        ("service", service(&Global { data_dir: Some(dir.clone()), ..global.clone() }, &settings)),
+    ];
+    let shown = |(name, found): (&str, Result<Found>)| {
+        let (state, finding) = match found {
+            Ok(Found::Well(seen)) => ("ok", seen),
+            Ok(Found::Warning(seen)) => ("warning", seen),
+            Err(error) => ("failed", format!("{error:#}")),
+        };
+        json!({ "Name": name, "State": state, "Finding": finding })
+    };
+    Ok(all.map(shown).into())
+}
+
+/// The words after `label` in a file of the kernel.
+fn kernel_line(file: &str, label: &str) -> Result<Vec<String>> {
+    let all = fs::read_to_string(file).with_context(|| format!("cannot read {file}"))?;
+    let line =
+        all.lines().find_map(|line| line.strip_prefix(label)).with_context(|| format!("{file} has no {label}"))?;
+    Ok(line.split_whitespace().map(str::to_owned).collect())
+}
+
+fn host() -> Result<Found> {
+    let cores = std::thread::available_parallelism()?;
+    let mib = kernel_line("/proc/meminfo", "MemAvailable:")?
+        .first()
+        .context("cannot read the available memory from /proc/meminfo")?
+        .parse::<u64>()?
+        / 1024;
+    Ok(Found::of(
+        mib >= 512,
+        format!("{cores} cores, {} of memory available", size(mib << 20)),
+        "the kernel kills members if memory runs out",
+    ))
+}
+
+fn clock(dir: &Path) -> Result<Found> {
+    if let Ok(written) = fs::metadata(dir.join(STORE_FILE)).and_then(|file| file.modified()) {
+        let ahead = written.elapsed().err().map_or(0, |future| future.duration().as_secs());
+        ensure!(
+            ahead < 60,
+            "the store was last written {ahead} s in the future, so the clock was set back. Check `timedatectl`"
+        );
+    }
+    let asked =
+        std::process::Command::new("timedatectl").args(["show", "--property=NTPSynchronized", "--value"]).output();
+    let advice = "enable NTP, because request signatures and certificates need the correct time";
+    Ok(match asked.map(|answer| answer.stdout).unwrap_or_default().trim_ascii() {
+        b"yes" => Found::Well("the clock is synchronized".to_owned()),
+        b"no" => Found::Warning(format!("the clock is not synchronized; {advice}")),
+        _ => Found::Warning(format!("`timedatectl` does not report whether the clock is synchronized; {advice}")),
+    })
+}
+
+fn limits(settings: &Settings) -> Result<Found> {
+    let hard = kernel_line("/proc/self/limits", "Max open files")?
+        .get(1)
+        .cloned()
+        .context("cannot read the open file limit from /proc/self/limits")?;
+    // The endpoint has two descriptors for each client.
+    let is_enough = hard.parse::<usize>().ok().is_none_or(|most| most / 2 >= settings.limits.connections_per_instance);
+    let advice =
+        "that is too low for `limits.connections_per_instance`. Raise `ulimit -Hn`, or LimitNOFILE in the systemd unit";
+    Ok(Found::of(is_enough, format!("the open file limit of this shell is {hard}"), advice))
+}
+
+fn space(settings: &Settings, dir: &Path) -> Result<Found> {
+    let all = cetcd_runtime_process::measure(&disks::places(settings, dir));
+    let least = all.iter().map(|disk| disk.room.free).min().context("cannot measure any file system")?;
+    match all.iter().filter_map(|disk| disk.trouble(settings.monitor.low_disk())).max_by_key(|(severity, _)| *severity)
+    {
+        Some((Severity::Critical, fact)) => bail!("{}; members crash if they cannot write", fact.english()),
+        Some((_, fact)) => Ok(Found::Warning(fact.english())),
+        None => Ok(Found::Well(format!("{} free", size(least)))),
+    }
+}
+
+fn speed(dir: &Path) -> Result<Found> {
+    let mut file = tempfile::tempfile_in(dir).with_context(|| format!("cannot write to {}", dir.display()))?;
+    let (began, mut took) = (Instant::now(), Vec::new());
+    while took.is_empty() || (took.len() < 200 && began.elapsed() < MEASURING) {
+        let write = Instant::now();
+        file.write_all(&[0xe7; 4096])?;
+        file.sync_data()?;
+        took.push(write.elapsed());
+    }
+    took.sort();
+    let p99 = took[took.len() * 99 / 100];
+    let seen = format!("fdatasync takes {p99:.1?} at the 99th percentile");
+    Ok(Found::of(p99 <= SYNC, seen, "etcd needs 10ms or less. Use a faster or dedicated disk"))
+}
+
+async fn store(dir: &Path) -> Result<Found> {
+    if fs::read_dir(dir)
+        .map_or_else(|error| error.kind() == std::io::ErrorKind::NotFound, |mut all| all.next().is_none())
+    {
+        return Ok(Found::Warning(format!("{} has no store yet; `cetcd serve` creates it", dir.display())));
+    }
+    state::open_present(dir).await?;
+    Ok(Found::Well("the store is readable, and the master key decrypts it".to_owned()))
+}
+
+async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
+    let location = settings.backup.url.as_deref().map(Location::parse).transpose().context("`backup.url`")?;
+    let is_default = location.is_none();
+    // A folder that this user created might not be writable for the service.
+    let may_probe = match location.unwrap_or_else(|| Location::in_data_dir(dir)) {
+        Location::Folder(folder) => folder.exists(),
+        _ => true,
+    };
+    let mut warnings = Vec::new();
+    // The `store` check reports a store that does not open.
+    if let Ok(state) = state::open_present(dir).await {
+        let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
+        let backups = storage::backups(settings, dir, &state.store, &state.sealer, admin)?;
+        if may_probe && let Err(failure) = backups.check_storage(None).await {
+            bail!("{}", failure.reason);
+        }
+        warnings = snapshot_warnings(&backups, state.store.as_ref()).await?;
+    } else if may_probe {
+        let token = format!("doctor-{}", rand::random::<u64>());
+        let probed = probe(storage::storage(settings, dir)?.as_ref(), &token, jiff::Timestamp::now()).await;
+        probed.map_err(|failure| failure.error)?;
+    }
+    if is_default {
+        let advice = "backups are in the data directory and would be lost with it. Set `backup.url`, then run `cetcd snapshot move`";
+        warnings.push(advice.to_owned());
+    } else if !may_probe {
+        warnings.push("the folder of `backup.url` does not exist; the service creates it when it starts".to_owned());
+    }
+    Ok(if warnings.is_empty() {
+        Found::Well("a test object was written to `backup.url`, read back and deleted".to_owned())
+    } else {
+        Found::Warning(warnings.join(". "))
+    })
+}
+
+/// Reports the buckets that fail the service's own probe, and the snapshots that are missing, unreadable or elsewhere.
+async fn snapshot_warnings(backups: &StoredBackups, store: &dyn Store) -> Result<Vec<String>> {
+    let health = records::get::<StorageHealth>(store, records::BACKUP_STORAGE).await?;
+    if let Some(failure) = health.as_ref().and_then(|health| health.value.failures.first()) {
+        bail!("the service's last storage probe failed: {}", failure.reason);
+    }
+    let (mut troubled, mut elsewhere) = (Vec::new(), Vec::new());
+    for entry in &store.range(records::SNAPSHOTS).await?.entries {
+        let snapshot = records::decode::<Snapshot>(entry)?.value;
+        let configured = backups.configured(snapshot.bucket.as_deref()).ok();
+        match (snapshot.is_stored(), snapshot.trouble, snapshot.location) {
+            (true, Some(trouble), _) => {
+                troubled.push(format!("{} of {}: {}", snapshot.name, snapshot.instance, trouble.reason));
+            }
+            (true, None, Some(location)) if Some(&location) != configured.as_ref() => elsewhere.push(location),
+            _ => {}
+        }
+    }
+    let troubled =
+        troubled.first().map(|first| format!("missing or unreadable snapshots: {}, such as {first}", troubled.len()));
+    let elsewhere = elsewhere.first().map(|first| {
+        format!("some snapshots are still in earlier backup locations such as {first} ({} in total); run `cetcd snapshot move`", elsewhere.len())
+    });
+    Ok(troubled.into_iter().chain(elsewhere).collect())
+}
+
+fn versions(settings: &Settings) -> Result<Found> {
+    let Some(newest) = serve::versions(settings)?.installed().into_iter().max() else {
+        ensure!(
+            settings.etcd.download,
+            "no etcd version is installed, and `etcd.download` is off. Install one with `cetcd versions import BUNDLE`"
+        );
+        return Ok(Found::Warning(
+            "no etcd version is installed; one is downloaded when you create the first instance".to_owned(),
+        ));
+    };
+    let (against, _) = advisory::against(&advisories::load(&settings.etcd.dir()?), &newest);
+    Ok(Found::of(against.is_empty(), format!("the newest installed version is {newest}"), &against.english()))
+}
+
+/// Members have loopback addresses of their own: only what listens on every address is in their way.
+fn ports() -> Result<Found> {
+    for port in [2379, 2380] {
+        let advice = || {
+            format!(
+                "members cannot listen on port {port}. Find the process that uses it with `ss -ltnp sport = {port}`"
+            )
+        };
+        TcpListener::bind((std::net::Ipv4Addr::new(127, 255, rand::random(), 254), port)).with_context(advice)?;
+    }
+    Ok(Found::Well("members can listen on ports 2379 and 2380".to_owned()))
+}
+
+fn service(global: &Global, settings: &Settings) -> Result<Found> {
+    if ![STORE_FILE, serve::ADDRESS_FILE].iter().any(|file| settings.data_dir.join(file).exists()) {
+        let listen = settings.listen;
+        TcpListener::bind(listen)
+            .with_context(|| format!("the service cannot listen on {listen}. Choose another address with --listen"))?;
+        return Ok(Found::Warning(format!("the service has not been started yet; its address {listen} is free")));
+    }
+    let client = Client::open(global)?;
+    let answer = client.call("DescribeEtcdHealthSummary", &json!({}))?;
+    let all = items(&answer["Instances"]);
+    if let Some(stale) = all.iter().find(|one| !one["StaleSince"].is_null()) {
+        let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": stale["InstanceId"] }))?;
+        if let Some(unobserved) =
+            items(&health["Conditions"]).iter().find(|one| one["Type"] == "MembersObserved" && one["Holds"] == false)
+        {
+            bail!("the state of {} is unknown: {}", text(&stale["InstanceId"]), text(&unobserved["Reason"]));
+        }
+    }
+    let well = all.iter().filter(|one| one["Healthy"] == true).count();
+    Ok(Found::of(
+        well == all.len(),
+        format!("the service responds, and {well} of {} instances are healthy", all.len()),
+        "see `cetcd status`",
+    ))
+}

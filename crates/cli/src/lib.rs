@@ -1,0 +1,427 @@
+//! The command line: data on stdout, progress on stderr, exit codes that mean something.
+
+mod access;
+mod accounts;
+mod api;
+mod apply;
+mod audit;
+mod auth;
+mod background;
+mod change;
+mod client;
+mod confirm;
+mod context;
+mod create;
+mod credentials;
+mod ctl;
+mod doctor;
+mod events;
+mod exit;
+mod follow;
+mod help;
+mod instances;
+mod internet;
+mod keys;
+mod members;
+mod modify;
+mod names;
+mod offers;
+mod operate;
+mod output;
+mod policy;
+mod prometheus;
+mod recover;
+mod reference;
+mod relocate;
+mod report;
+mod restore;
+mod settings;
+mod silence;
+mod snapshot;
+mod status;
+mod store;
+mod stored;
+mod tasks;
+mod titles;
+mod usage;
+mod values;
+
+use std::{
+    ffi::OsString,
+    net::{IpAddr, SocketAddr},
+    path::{Path, PathBuf},
+    process::ExitCode,
+};
+
+use anyhow::{Result, ensure};
+use clap::{Parser, Subcommand};
+
+use client::Client;
+use output::Format;
+
+use self::exit::Exit;
+use cetcd_server::settings::{Flags, RecoveryPolicy, Settings, load_over, record};
+
+/// cetcd is a managed etcd service that you run yourself.
+#[derive(Debug, Parser)]
+#[command(name = "cetcd", version, max_term_width = 100, propagate_version = false)]
+struct Arguments {
+    #[command(flatten)]
+    global: Global,
+    #[command(subcommand)]
+    command: Command,
+}
+
+/// What every command that asks the service needs.
+#[derive(Debug, Clone, clap::Args)]
+#[command(next_help_heading = "Global options")]
+struct Global {
+    /// The server's data directory, which provides the API address and the initial key pair
+    #[arg(long, global = true, env = "CETCD_DATA_DIR", value_name = "DIR")]
+    pub data_dir: Option<PathBuf>,
+    /// URL of the API [default: read from the data directory]
+    #[arg(long, global = true, env = "CETCD_ENDPOINT", value_name = "URL")]
+    pub endpoint: Option<String>,
+    /// Region [default: the region stored with the credentials]
+    #[arg(long, global = true, env = "TENCENTCLOUD_REGION")]
+    pub region: Option<String>,
+    /// PEM file with the CA certificate for verifying an HTTPS API
+    #[arg(long, global = true, env = "CETCD_CA_FILE", value_name = "FILE")]
+    pub ca_file: Option<PathBuf>,
+    /// Context to use, as shown by `cetcd context list`
+    #[arg(long, global = true, env = "CETCD_CONTEXT", value_name = "NAME")]
+    pub context: Option<String>,
+    /// Language of messages from the server
+    #[arg(long, global = true, env = "CETCD_LANGUAGE", value_parser = ["en-US", "zh-CN"])]
+    pub language: Option<String>,
+    /// Skip the confirmation for destructive commands
+    #[arg(long, short, global = true)]
+    pub yes: bool,
+    /// Check whether a change would succeed without making it
+    #[arg(long, global = true)]
+    pub dry_run: bool,
+    /// Output format
+    #[arg(long, short, global = true, value_enum, default_value_t = Format::Table)]
+    pub output: Format,
+}
+
+/// Where the data directory is, where none is named: here, or that of the installed service.
+const DATA_DIRS: [&str; 2] = [".cetcd", "/var/lib/cetcd"];
+
+/// The settings of the installed service.
+const INSTALLED_CONFIG: &str = "/etc/cetcd/cetcd.toml";
+
+impl Global {
+    /// Whether a flag or a variable says which service is meant.
+    fn names_a_service(&self) -> bool {
+        self.endpoint.is_some() || self.data_dir.is_some()
+    }
+
+    /// Refuses options that a command would ignore, since it works on files of this machine.
+    fn require_own_files(&self) -> Result<()> {
+        ensure!(
+            !self.dry_run,
+            "`--dry-run` applies only to changes made through the API. This command works directly on the service's files"
+        );
+        ensure!(
+            self.context.is_none(),
+            "`--context` applies only to API requests. This command works on files on this machine"
+        );
+        Ok(())
+    }
+
+    /// The settings of the service on this machine: from `config` if given, otherwise those that it last started with.
+    /// This command's own `CETCD_…` variables override both.
+    fn settings(&self, config: Option<&Path>) -> Result<Settings> {
+        let dir = self.data_dir();
+        let problem = match config.map_or_else(|| record::read(&dir), |_| Ok(None)) {
+            Ok(Some(recorded)) => {
+                return load_over(recorded, std::env::vars_os(), Flags { data_dir: Some(dir), ..Flags::default() });
+            }
+            Ok(None) if config.is_some() || !dir.join(cetcd_server::serve::ADDRESS_FILE).exists() => None,
+            Ok(None) => Some("the service records them when it starts, and has not done so yet".to_owned()),
+            Err(error) => Some(format!("{error:#}")),
+        };
+        if let Some(problem) = problem {
+            output::inform!(
+                "warning: the service's settings are unknown: {problem}. Using {} and this shell's CETCD_… variables, \
+                 which may name another backup location. Pass --config FILE to choose the settings.",
+                self.installed_config().map_or("the defaults", |_| INSTALLED_CONFIG)
+            );
+        }
+        self.settings_from(config)
+    }
+
+    /// The settings from `config`, or from the package's file if the data directory is the package's.
+    fn settings_from(&self, config: Option<&Path>) -> Result<Settings> {
+        let flags = Flags { data_dir: Some(self.data_dir()), ..Flags::default() };
+        cetcd_server::serve::settings(config.or(self.installed_config()), flags)
+    }
+
+    fn installed_config(&self) -> Option<&'static Path> {
+        Some(Path::new(INSTALLED_CONFIG)).filter(|file| self.data_dir() == Path::new(DATA_DIRS[1]) && file.exists())
+    }
+
+    /// The data directory of the service that is meant.
+    pub fn data_dir(&self) -> PathBuf {
+        let there = || DATA_DIRS.iter().map(PathBuf::from).find(|dir| dir.exists());
+        self.data_dir.clone().or_else(there).unwrap_or_else(|| DATA_DIRS[0].into())
+    }
+}
+
+#[derive(Debug, Subcommand)]
+enum Command {
+    /// Run the cetcd server
+    Serve {
+        /// Address to listen on. Addresses other than loopback require HTTPS [default: 127.0.0.1:8379]
+        #[arg(long)]
+        listen: Option<SocketAddr>,
+        /// The server's configuration file
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+        /// How recovery starts after a cluster loses quorum [default: manual]
+        #[arg(long, value_enum, value_name = "POLICY")]
+        recovery_policy: Option<RecoveryPolicy>,
+        #[command(flatten)]
+        store: cetcd_server::settings::Store,
+    },
+    /// Create an instance (an etcd cluster) and wait until it is running
+    Create(create::Create),
+    /// List instances
+    List(instances::List),
+    /// Show the health of all instances, worst first, or of one instance in detail
+    Status(status::Status),
+    /// Wait until an instance reaches a given state
+    Wait(status::Wait),
+    /// Show the details of an instance
+    Get(instances::Get),
+    /// Show, save, issue or rotate the TLS credentials of an instance
+    Credentials(credentials::Credentials),
+    /// Run the matching etcdctl against an instance: cetcd ctl ID -- get --prefix /
+    Ctl(ctl::Ctl),
+    /// Change the number of members and wait until they are serving
+    Resize(change::Resize),
+    /// Upgrade etcd one member at a time and wait until it is done
+    Upgrade(change::Upgrade),
+    /// Show or change disk size, certificate names, and etcd limits and timeouts
+    Settings(settings::Settings),
+    /// Extend the period of a prepaid instance
+    Renew(change::Renew),
+    /// Show the daily usage and cost of instances
+    Usage(usage::Usage),
+    /// Manage etcd authentication, users and roles
+    #[command(subcommand)]
+    Auth(auth::Auth),
+    /// Open or close the public endpoint of an instance
+    #[command(subcommand)]
+    Internet(internet::Internet),
+    /// Manage the Prometheus instances that monitor etcd
+    #[command(subcommand)]
+    Prometheus(prometheus::Prometheus),
+    /// Temporarily silence the alerts of an instance in Alertmanager
+    #[command(subcommand)]
+    Silence(silence::Silence),
+    /// List ongoing and finished changes (tasks)
+    Tasks(tasks::Tasks),
+    /// Cancel a change in progress and roll it back
+    Cancel(tasks::Cancel),
+    /// List the events of an instance, with their reasons
+    Events(events::Events),
+    /// Take, list, restore, test and delete backups
+    #[command(subcommand)]
+    Snapshot(snapshot::Snapshots),
+    /// Manage backup schedules and retention
+    #[command(subcommand)]
+    Policy(policy::Policies),
+    /// Show how to recover from quorum loss. With --yes, run the recovery
+    Recover(recover::Recover),
+    /// Turn deletion protection on or off
+    Protect(recover::Protect),
+    /// Create or update instances from a YAML or JSON file
+    Apply(apply::Apply),
+    /// Show what `apply` would change
+    Diff(apply::Apply),
+    /// Change the name, description, subnets, CPU, memory or history retention
+    Modify(modify::Modify),
+    #[command(flatten)]
+    Operate(operate::Operate),
+    #[command(flatten)]
+    Inspect(members::Inspect),
+    /// Check this server's clock, disks, limits, store, backups, versions and ports
+    Doctor(doctor::Doctor),
+    /// Write a support bundle that contains no secrets
+    Report(report::Report),
+    /// Save connections to cetcd servers and switch between them
+    #[command(subcommand)]
+    Context(context::Contexts),
+    /// Show the number of instances and the quota
+    Quota,
+    /// List available etcd versions, or transfer them to an offline host
+    Versions(offers::Versions),
+    /// List the subnets available for members
+    Subnets,
+    /// Delete an instance and wait until it is gone
+    Delete(instances::Delete),
+    /// List API actions, print the API schema, or call an action
+    #[command(subcommand)]
+    Api(api::Api),
+    /// Manage sub-users, groups, roles, key pairs and access policies
+    #[command(subcommand)]
+    Access(access::Access),
+    /// List or verify the audit log
+    #[command(subcommand)]
+    Audit(audit::Audit),
+    /// Manage accounts, each with its own instances and users (run on the server)
+    #[command(subcommand)]
+    Account(accounts::Accounts),
+    /// Manage API key pairs (run on the server)
+    #[command(subcommand)]
+    Key(keys::Keys),
+    /// Back up, restore or recover cetcd's own state (run on the server)
+    #[command(subcommand)]
+    Store(store::Stores),
+    /// Print a shell completion script
+    Completions {
+        /// Shell to print the script for
+        shell: clap_complete::Shell,
+        /// Also complete instance names and IDs, by querying the server
+        #[arg(long)]
+        names: bool,
+    },
+    /// Write the manual pages (for packages)
+    #[command(hide = true)]
+    Manual { dir: PathBuf },
+    /// Print the data that the reference docs are generated from
+    #[command(hide = true)]
+    Reference,
+    /// Run the endpoint process of a host (started by serve)
+    #[command(hide = true)]
+    Endpoint {
+        #[arg(long)]
+        dir: PathBuf,
+    },
+    /// Run members on behalf of a server in another process (see docs/adding-a-runtime.md)
+    #[command(hide = true)]
+    Agent {
+        /// Address to listen on
+        #[arg(long)]
+        listen: SocketAddr,
+        /// Directory with the agent's certificates
+        #[arg(long, value_name = "DIR")]
+        certificates: PathBuf,
+        /// The server's configuration file
+        #[arg(long, value_name = "FILE")]
+        config: Option<PathBuf>,
+    },
+    /// Run the commands used inside the pods of an instance on Kubernetes
+    #[command(hide = true, subcommand)]
+    Pod(background::Pod),
+    /// Create the certificates for mutual TLS between an agent and a server
+    #[command(hide = true)]
+    AgentCertificates {
+        /// Output directory. The agent and the server each get a subdirectory
+        dir: PathBuf,
+        /// Address at which the server reaches the agent
+        address: IpAddr,
+    },
+    /// Run the proxy that exposes member metrics to Prometheus (started by serve)
+    #[command(hide = true)]
+    MetricsProxy {
+        #[arg(long)]
+        dir: PathBuf,
+        #[arg(long)]
+        members: PathBuf,
+    },
+    /// Run a program in a new session (started by serve)
+    #[command(hide = true)]
+    ExecSession {
+        #[arg(last = true, required = true)]
+        program: Vec<OsString>,
+    },
+}
+
+/// Runs the command that the process's arguments name, and returns its exit code.
+pub fn main() -> ExitCode {
+    match run(help::parse()) {
+        Ok(code) => code,
+        Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,
+        Err(error) => {
+            output::note(format_args!("cetcd: {error:#}"));
+            Exit::of(&error).into()
+        }
+    }
+}
+
+fn run(arguments: Arguments) -> Result<ExitCode> {
+    let Arguments { global, command } = arguments;
+    if matches!(
+        command,
+        Command::Serve { .. } | Command::Store(_) | Command::Account(_) | Command::Key(_) | Command::Doctor(_)
+    ) {
+        global.require_own_files()?;
+    }
+    match command {
+        Command::ExecSession { program } => return Ok(background::exec_session(&program)),
+        Command::Endpoint { dir } => background::endpoint(dir)?,
+        Command::MetricsProxy { dir, members } => background::metrics_proxy(dir, members)?,
+        Command::Agent { listen, certificates, config } => {
+            background::agent(&global, listen, certificates, config.as_deref())?;
+        }
+        Command::Pod(command) => background::pod(command)?,
+        Command::AgentCertificates { dir, address } => {
+            cetcd_agent::certificates::issue(&dir, address, jiff::Timestamp::now())?;
+        }
+        Command::Serve { listen, config, recovery_policy, store } => {
+            background::serve(
+                config.as_deref(),
+                Flags { data_dir: global.data_dir.clone(), listen, recovery_policy, store },
+            )?;
+        }
+        Command::Completions { shell, names } => help::completions(shell, names)?,
+        Command::Manual { dir } => help::manual(&dir)?,
+        Command::Reference => reference::print()?,
+        Command::Context(command) => context::run(&global, command)?,
+        Command::Doctor(doctor) => return doctor::run(&global, &doctor),
+        Command::Report(report) => report::run(&global, &report)?,
+        Command::Apply(file) => apply::apply(&Client::open(&global)?, &file, global.output)?,
+        Command::Diff(file) => return apply::diff(&Client::open(&global)?, &file, global.output),
+        Command::Modify(modify) => modify::run(&Client::open(&global)?, &modify)?,
+        Command::Operate(command) => operate::run(&Client::open(&global)?, &command)?,
+        Command::Inspect(command) => members::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Quota => offers::quota(&Client::open(&global)?, global.output)?,
+        Command::Store(command) => store::run(&global, command)?,
+        Command::Access(command) => access::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Audit(command) => return audit::run(&global, &command),
+        Command::Account(command) => accounts::run(&global, command)?,
+        Command::Key(key) => keys::run(&global, key)?,
+        Command::Api(api) => api::run(&global, api)?,
+        Command::Create(create) => create::run(&Client::open(&global)?, create, global.output)?,
+        Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
+        Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
+        Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
+        Command::Ctl(ctl) => return ctl::run(&global, &ctl),
+        Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,
+        Command::Renew(renew) => change::renew(&Client::open(&global)?, &renew, global.output)?,
+        Command::Status(status) => status::run(&Client::open(&global)?, &status, global.output)?,
+        Command::Wait(wait) => status::wait(&Client::open(&global)?, &wait)?,
+        Command::Recover(recover) => recover::recover(&Client::open(&global)?, &recover, &global)?,
+        Command::Protect(protect) => recover::protect(&Client::open(&global)?, &protect)?,
+        Command::Versions(versions) => offers::versions(&global, &versions)?,
+        Command::Subnets => offers::subnets(&Client::open(&global)?, global.output)?,
+        Command::Usage(usage) => usage::run(&Client::open(&global)?, &usage, global.output)?,
+        Command::Upgrade(upgrade) => change::upgrade(&Client::open(&global)?, &upgrade)?,
+        Command::Settings(settings) => settings::run(&Client::open(&global)?, &settings, global.output)?,
+        Command::Cancel(cancel) => tasks::cancel(&Client::open(&global)?, &cancel)?,
+        Command::Auth(auth) => auth::run(&Client::open(&global)?, &auth, global.output)?,
+        Command::Internet(internet) => internet::run(&Client::open(&global)?, &internet)?,
+        Command::Prometheus(command) => prometheus::run(&global, &command)?,
+        Command::Silence(command) => silence::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Tasks(tasks) => tasks::run(&Client::open(&global)?, &tasks, global.output)?,
+        Command::Events(events) => events::run(&Client::open(&global)?, &events, global.output)?,
+        Command::Snapshot(command) => snapshot::run(&global, &command)?,
+        Command::Policy(command) => policy::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Delete(delete) => instances::delete(&Client::open(&global)?, &delete)?,
+    }
+    output::finish(global.output)?;
+    Ok(ExitCode::SUCCESS)
+}

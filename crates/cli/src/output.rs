@@ -1,0 +1,205 @@
+//! Printing: a table to read, JSON or YAML to parse.
+
+use std::{
+    fmt,
+    io::{self, IsTerminal, Write},
+    sync::{Mutex, MutexGuard, PoisonError},
+};
+
+use anyhow::Result;
+use clap::ValueEnum;
+use comfy_table::{ContentArrangement, Table, presets::NOTHING};
+use serde_json::Value;
+
+/// The reader of what is printed has ended, as after `cetcd list | head -1`. It is no failure.
+#[derive(Debug, thiserror::Error)]
+#[error("standard output was closed")]
+pub struct NoReader;
+
+/// What a command has for programs, where it prints no data of its own.
+enum Outcome {
+    Nothing,
+    Known(Value),
+    Printed,
+}
+
+/// It is the process's, as stdout is.
+fn outcome() -> MutexGuard<'static, Outcome> {
+    static OUTCOME: Mutex<Outcome> = Mutex::new(Outcome::Nothing);
+    OUTCOME.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Keeps what came of a change, for [`finish`].
+pub fn set_outcome(data: Value) {
+    let mut outcome = outcome();
+    if !matches!(*outcome, Outcome::Printed) {
+        *outcome = Outcome::Known(data);
+    }
+}
+
+/// Gives a program the outcome of a command that printed no data, so that there is always something to parse.
+pub fn finish(format: Format) -> Result<()> {
+    let outcome = std::mem::replace(&mut *outcome(), Outcome::Printed);
+    match outcome {
+        Outcome::Known(data) if format != Format::Table => print_data(format, &data),
+        Outcome::Nothing if format != Format::Table => print_data(format, &serde_json::json!({})),
+        _ => Ok(()),
+    }
+}
+
+/// Prints data on stdout as it is, without a line's end of its own.
+pub fn write(text: fmt::Arguments<'_>) -> Result<()> {
+    *outcome() = Outcome::Printed;
+    let mut stdout = io::stdout().lock();
+    match stdout.write_fmt(text).and_then(|()| stdout.flush()) {
+        Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(NoReader.into()),
+        written => Ok(written?),
+    }
+}
+
+/// Says on stderr how far it is. A closed stderr is no error: progress is not the result.
+pub fn note(text: fmt::Arguments<'_>) {
+    let _ = writeln!(io::stderr().lock(), "{text}");
+}
+
+/// Prints a line of data; answers what [`write()`] does. What is there to be read goes to stdout through this alone:
+/// `println!` would panic where the reader went away.
+macro_rules! say {
+    ($($text:tt)*) => { $crate::output::write(format_args!("{}\n", format_args!($($text)*))) };
+}
+
+/// A line for the person before the screen, as [`note`] prints it.
+macro_rules! inform {
+    ($($text:tt)*) => { $crate::output::note(format_args!($($text)*)) };
+}
+
+pub(crate) use {inform, say};
+
+/// How data is printed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub enum Format {
+    /// A table for people to read.
+    Table,
+    /// JSON for scripts.
+    Json,
+    /// YAML for people and scripts.
+    Yaml,
+    /// Only IDs or names, one per line.
+    Name,
+}
+
+/// Prints `data` as it is for programs, or `rows` under `headings` for people.
+pub fn print(format: Format, data: &Value, headings: &[&str], rows: Vec<Vec<String>>) -> Result<()> {
+    match format {
+        Format::Table => say!("{}", table(headings, rows))?,
+        Format::Json | Format::Yaml | Format::Name => print_data(format, data)?,
+    }
+    Ok(())
+}
+
+/// Prints `data` for programs.
+pub fn print_data(format: Format, data: &Value) -> Result<()> {
+    match format {
+        Format::Yaml => write(format_args!("{}", serde_yaml::to_string(data)?)),
+        Format::Name => names(data).iter().try_for_each(|name| say!("{name}")),
+        Format::Table | Format::Json => say!("{}", serde_json::to_string_pretty(data)?),
+    }
+}
+
+/// A table without lines, as wide as the terminal.
+fn table(headings: &[&str], rows: Vec<Vec<String>>) -> String {
+    let mut table = Table::new();
+    table.load_preset(NOTHING).set_header(headings.iter().map(|heading| heading.to_uppercase()));
+    if std::io::stdout().is_terminal() {
+        table.set_content_arrangement(ContentArrangement::Dynamic);
+    }
+    table.add_rows(rows);
+    for column in table.column_iter_mut() {
+        column.set_padding((0, 2));
+    }
+    table.to_string().lines().map(str::trim_end).collect::<Vec<_>>().join("\n")
+}
+
+/// A field as text; empty where it is absent.
+pub fn text(value: &Value) -> String {
+    match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        other => other.to_string(),
+    }
+}
+
+/// A number of bytes in binary units: 512 B, 1.5 MiB, 20 GiB.
+pub fn size(bytes: u64) -> String {
+    let mut unit = 1_u128;
+    let mut shown = String::new();
+    for name in ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"] {
+        let tenths = (u128::from(bytes) * 10 + unit / 2) / unit;
+        shown = match (tenths / 10, tenths % 10) {
+            (whole, 0) => format!("{whole} {name}"),
+            (whole, tenth) => format!("{whole}.{tenth} {name}"),
+        };
+        if tenths < 10_240 {
+            break;
+        }
+        unit *= 1024;
+    }
+    shown
+}
+
+/// The items of a list; none where it is absent.
+pub fn items(value: &Value) -> &[Value] {
+    value.as_array().map_or(&[], Vec::as_slice)
+}
+
+/// Prints one of many that come over time: a line of JSON, a document of YAML, or `line` for people.
+pub fn print_streamed(format: Format, data: &Value, line: &str) -> Result<()> {
+    match format {
+        Format::Table => say!("{line}"),
+        Format::Json => say!("{data}"),
+        Format::Yaml => say!("---").and_then(|()| print_data(format, data)),
+        Format::Name => print_data(format, data),
+    }
+}
+
+/// What other commands take for the things in `data`.
+fn names(data: &Value) -> Vec<String> {
+    // The first that a thing has. What belongs to an instance may name that too.
+    const FIELDS: [&str; 16] = [
+        "TaskID",
+        "SilenceId",
+        "EventId",
+        "PrometheusId",
+        "SerialNumber",
+        "SecretId",
+        "AccessKeyId",
+        "PolicyName",
+        "GroupName",
+        "RoleName",
+        "Instance",
+        "Name",
+        "InstanceId",
+        "SubnetId",
+        "Version",
+        "Account",
+    ];
+    match data {
+        Value::Array(all) => all.iter().flat_map(names).collect(),
+        // The name of an instance need not be unique.
+        Value::Object(one) if one.contains_key("VpcId") && one.contains_key("InstanceId") => names(&one["InstanceId"]),
+        Value::Object(one) => FIELDS.iter().find_map(|field| one.get(*field)).map(names).unwrap_or_default(),
+        Value::Null => Vec::new(),
+        other => vec![text(other)],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn sizes_use_binary_units_with_a_space() {
+        let sizes = [0, 512, 1023, 1024, (1 << 20) - 1, 3 << 19, 20 << 30, u64::MAX].map(size);
+        assert_eq!(sizes, ["0 B", "512 B", "1023 B", "1 KiB", "1 MiB", "1.5 MiB", "20 GiB", "16 EiB"]);
+    }
+}

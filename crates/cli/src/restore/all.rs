@@ -1,0 +1,286 @@
+//! `cetcd snapshot restore --all`: restores every instance that has lost all its data, and changes no other.
+//!
+//! Each step is decided from the service's current state, so the command can be interrupted and repeated.
+
+use std::{
+    collections::BTreeSet,
+    sync::{
+        Arc,
+        atomic::{AtomicUsize, Ordering},
+    },
+    thread,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_core::{Instance, task::TaskKind};
+use cetcd_service::{
+    Accounts, Credentials,
+    accounts::{ROOT_ACCOUNT, keys},
+};
+use cetcd_store::records;
+use serde::Serialize;
+use serde_json::{Value, json};
+use tokio_util::sync::CancellationToken;
+
+use super::{ACTION, has_gone_bad, newest_good, scan};
+use crate::{
+    Global,
+    change::{Wait, tasks, trouble},
+    client::{Client, Error},
+    context,
+    keys::on_host,
+    names,
+    output::{inform, items, print, text},
+};
+
+/// How many instances are restored at the same time.
+const AT_ONCE: usize = 4;
+/// Keeps the workers together under the service's limit of 20 requests a second.
+const POLL_EVERY: Duration = Duration::from_millis(500);
+/// How long an instance without a quorum gets to either recover or be confirmed as lost.
+const SETTLE: Duration = Duration::from_secs(30);
+
+/// An instance, and a client of its account and region.
+struct Target {
+    client: Arc<Client>,
+    id: String,
+    name: String,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "kebab-case")]
+enum Outcome {
+    Restored,
+    Started,
+    WouldRestore,
+    Skipped,
+    Failed,
+}
+
+/// One line of the report.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Line {
+    instance_id: String,
+    name: String,
+    region: String,
+    result: Outcome,
+    snapshot: Option<String>,
+    detail: String,
+}
+
+/// Restores the lost instances, and prints a line for every instance.
+pub fn run(global: &Global, wait: &Wait) -> Result<()> {
+    let client = Client::open(global)?;
+    let regions = client.call("DescribeEtcdRegions", &json!({}))?;
+    let (mut targets, mut unlisted) = (Vec::new(), Vec::new());
+    let mut accounts = vec![("your account".to_owned(), client.confirmed())];
+    accounts.extend(other_accounts(global, &client, &mut unlisted));
+    for (account, client) in &accounts {
+        if let Err(error) = list(client, items(&regions["Regions"]), &mut targets) {
+            unlisted.push(format!("the instances of {account} cannot be listed: {error:#}"));
+        }
+    }
+    if !targets.is_empty() {
+        inform!("Instances to check: {}. Only those that have lost all their data are restored.", targets.len());
+        client.confirm(ACTION)?;
+    }
+    let lines = restore_each(&targets, wait);
+    let data = serde_json::to_value(&lines)?;
+    let fields = ["Name", "InstanceId", "Region", "Result", "Snapshot", "Detail"];
+    let rows = items(&data).iter().map(|line| fields.map(|field| text(&line[field])).to_vec()).collect();
+    print(global.output, &data, &["name", "id", "region", "result", "snapshot", "detail"], rows)?;
+    let failed = lines.iter().filter(|line| line.result == Outcome::Failed).count();
+    if failed > 0 {
+        unlisted.push(format!("{failed} of {} instances failed; fix the cause and repeat the command", lines.len()));
+    }
+    ensure!(unlisted.is_empty(), unlisted.join("\n"));
+    Ok(())
+}
+
+/// Clients of all other accounts, if the caller is the operator: on the server, with the data directory's own key pair.
+fn other_accounts(global: &Global, client: &Client, unlisted: &mut Vec<String>) -> Vec<(String, Client)> {
+    let mut clients = Vec::new();
+    if context::own_secret_id(&global.data_dir()).is_none_or(|own| own != client.secret_id()) {
+        return clients;
+    }
+    let read = on_host(global, async |state| {
+        let store = state.store.as_ref();
+        let mut owners = BTreeSet::new();
+        for entry in store.range(records::INSTANCES).await?.entries {
+            owners.insert(records::decode::<Instance>(&entry)?.value.account);
+        }
+        let pairs = Accounts::open(Arc::clone(&state.store), state.sealer.clone(), CancellationToken::new()).await?;
+        for account in owners.iter().filter(|account| *account != ROOT_ACCOUNT) {
+            let (own, label) = (keys::list_keys_of(store, account, account).await?, format!("account {account}"));
+            match own.iter().filter(|key| key.enabled).find_map(|key| pairs.find(&key.secret_id)) {
+                Some(pair) => clients.push((label, client.with_key(&pair.secret_id, pair.secret_key.clone()))),
+                None => unlisted.push(format!(
+                    "the instances of {label} were not checked: the account is disabled, or its root user has no enabled key pair"
+                )),
+            }
+        }
+        Ok(())
+    });
+    if let Err(error) = read {
+        unlisted.push(format!("the other accounts cannot be read: {error:#}"));
+    }
+    clients
+}
+
+fn list(client: &Client, regions: &[Value], targets: &mut Vec<Target>) -> Result<()> {
+    let (mut denied, mut is_allowed_anywhere) = (None, false);
+    for region in regions {
+        let client = Arc::new(client.in_region(&text(&region["RegionName"])));
+        let found = match names::instances(&client, &json!({})) {
+            // A policy may limit the caller to some regions.
+            Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { code, .. }) if code.contains("Unauthorized")) =>
+            {
+                denied = Some(error);
+                continue;
+            }
+            found => found?,
+        };
+        is_allowed_anywhere = true;
+        let target = |one: &Value| Target {
+            client: Arc::clone(&client),
+            id: text(&one["InstanceId"]),
+            name: text(&one["Name"]),
+        };
+        targets.extend(found.iter().map(target));
+    }
+    denied.filter(|_| !is_allowed_anywhere).map_or(Ok(()), Err)
+}
+
+/// Returns the lines in the order of `targets`.
+fn restore_each(targets: &[Target], wait: &Wait) -> Vec<Line> {
+    let next = AtomicUsize::new(0);
+    let (sender, receiver) = std::sync::mpsc::channel();
+    thread::scope(|scope| {
+        for _ in 0..AT_ONCE {
+            scope.spawn(|| {
+                loop {
+                    let place = next.fetch_add(1, Ordering::Relaxed);
+                    let Some(target) = targets.get(place) else { return };
+                    // The receiver outlives the workers.
+                    let _ = sender.send((place, target.line(wait)));
+                }
+            });
+        }
+    });
+    let mut lines: Vec<_> = receiver.try_iter().collect();
+    lines.sort_by_key(|(place, _)| *place);
+    lines.into_iter().map(|(_, line)| line).collect()
+}
+
+/// What an instance needs.
+enum Need {
+    Nothing(&'static str),
+    /// A restore is already running, as this task.
+    Patience(Value),
+    Restore,
+}
+
+impl Target {
+    fn line(&self, wait: &Wait) -> Line {
+        let mut tried = Vec::new();
+        let (result, detail) = match self.restore(wait, &mut tried) {
+            Ok(done) => done,
+            Err(error) if matches!(error.downcast_ref(), Some(Error::DryRun)) => (Outcome::WouldRestore, String::new()),
+            Err(error) => (Outcome::Failed, format!("{error:#}")),
+        };
+        let (instance_id, name, region) = (self.id.clone(), self.name.clone(), self.client.region().to_owned());
+        Line { instance_id, name, region, result, snapshot: tried.pop(), detail }
+    }
+
+    /// Adds each snapshot that it requests to `tried`.
+    fn restore(&self, wait: &Wait, tried: &mut Vec<String>) -> Result<(Outcome, String)> {
+        let (client, id) = (self.client.as_ref(), self.id.as_str());
+        loop {
+            let (task, requested) = match self.need(wait)? {
+                Need::Nothing(why) => return Ok((Outcome::Skipped, why.to_owned())),
+                Need::Patience(task) => (task, None),
+                Need::Restore => {
+                    if let Some(name) = scan(client, id)? {
+                        tried.push(name);
+                        return Ok((Outcome::WouldRestore, "found in backup storage, not registered yet".to_owned()));
+                    }
+                    let name = newest_good(client, id, tried)?;
+                    tried.push(name.clone());
+                    client.call(ACTION, &json!({ "InstanceId": id, "SnapshotName": name }))?;
+                    inform!("{}: restoring {name}", self.name);
+                    (self.last_restore()?.context("the service accepted the restore but lists no task")?, Some(name))
+                }
+            };
+            if wait.no_wait || client.is_dry_run() {
+                return Ok((Outcome::Started, "the restore is running".to_owned()));
+            }
+            let Some(failure) = self.await_task(&task, wait)? else {
+                inform!("{}: restored", self.name);
+                let unusable = tried.split_last().map(|(_, earlier)| earlier.join(", ")).filter(|all| !all.is_empty());
+                let detail = unusable.map(|all| format!("newer snapshots are unusable: {all}"));
+                return Ok((Outcome::Restored, detail.unwrap_or_default()));
+            };
+            ensure!(requested.is_none_or(|name| has_gone_bad(client, id, &name)), failure);
+            inform!("{}: {failure}", self.name);
+        }
+    }
+
+    /// Waits until the service knows whether any member has data. An error if some data may be left without a quorum.
+    fn need(&self, wait: &Wait) -> Result<Need> {
+        let (id, began) = (&self.id, Instant::now());
+        loop {
+            if let Some(task) = self.last_restore()?.filter(|task| task["LifeState"] == "process") {
+                return Ok(Need::Patience(task));
+            }
+            let status = text(&self.client.instance(id)?["Status"]);
+            let health = self.client.call("DescribeEtcdHealth", &json!({ "InstanceId": id }))?;
+            let condition = |kind: &str| items(&health["Conditions"]).iter().find(|one| one["Type"] == kind);
+            let blocker = match (condition("MembersObserved").filter(|one| one["Holds"] == false), condition("Quorum"))
+            {
+                _ if status == "deleting" => return Ok(Need::Nothing("it is being deleted")),
+                _ if health["DataLost"] == true => return Ok(Need::Restore),
+                (Some(unobserved), _) => format!("its state is unknown: {}", text(&unobserved["Reason"])),
+                (None, Some(quorum)) if quorum["Holds"] == true => return Ok(Need::Nothing("it has a quorum")),
+                (None, Some(_)) => format!(
+                    "it has no quorum, but a member may have newer data than any snapshot; see `cetcd status {id}`, \
+                     or discard that data with `cetcd snapshot restore {id} --latest --replace`"
+                ),
+                (None, None) => format!("it is {status} and has no cluster yet; see `cetcd status {id}`"),
+            };
+            if began.elapsed() > SETTLE.min(Duration::from_secs(wait.timeout)) {
+                bail!(blocker);
+            }
+            thread::park_timeout(POLL_EVERY);
+        }
+    }
+
+    fn last_restore(&self) -> Result<Option<Value>> {
+        Ok(tasks(&self.client, &self.id)?
+            .into_iter()
+            .find(|task| task["TaskType"] == TaskKind::RestoreRemoteSnapshot.as_str()))
+    }
+
+    /// Waits until the task finishes. Returns the reason if it failed.
+    fn await_task(&self, task: &Value, wait: &Wait) -> Result<Option<String>> {
+        let began = Instant::now();
+        loop {
+            let all = tasks(&self.client, &self.id)?;
+            let now = all
+                .iter()
+                .find(|one| one["TaskID"] == task["TaskID"])
+                .context("the service no longer lists the restore task, so its result is unknown")?;
+            if now["LifeState"] == "failed" {
+                return Ok(Some(format!("the restore failed. {}", trouble(&self.client, now)?)));
+            }
+            if now["LifeState"] != "process" {
+                return Ok(None);
+            }
+            if began.elapsed() > Duration::from_secs(wait.timeout) {
+                bail!("the restore is still running after {} s. {}", wait.timeout, trouble(&self.client, now)?);
+            }
+            thread::park_timeout(POLL_EVERY);
+        }
+    }
+}

@@ -1,0 +1,135 @@
+//! `cetcd store`: backs up, recovers, migrates and rekeys the service's own state, on its host.
+
+mod recover;
+mod report;
+mod rotate;
+
+use std::path::{Path, PathBuf};
+
+use anyhow::{Result, ensure};
+use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_store::{
+    Store, migrate,
+    records::INSTANCES,
+    seal::MasterKey,
+    sqlite::SqliteStore,
+    state::{KEY_FILE, STORE_FILE, State},
+};
+use clap::Subcommand;
+
+use super::{
+    Global,
+    output::{inform, say},
+};
+use cetcd_server::{
+    settings,
+    state::{self, Backend, DataDir, shared},
+};
+
+/// The service's own state.
+#[derive(Debug, Subcommand)]
+pub enum Stores {
+    /// Write a copy of the store to FILE and its master key to FILE.key (the service may be running)
+    Backup {
+        /// File to write; an existing file is replaced once the copy is complete
+        file: PathBuf,
+        /// Do not write FILE.key; the copy is useless unless you keep master.key elsewhere
+        #[arg(long)]
+        without_key: bool,
+    },
+    /// Replace the store with the copy in FILE (stop the service first)
+    Restore(recover::Restore),
+    /// Bring back a lost, damaged or rolled-back store from its newest copy (stop the service first)
+    Recover(recover::Recover),
+    /// Move all records to the etcd that --store names, or back to SQLite (stop every replica first)
+    Migrate {
+        /// Move the records into the data directory
+        #[arg(long, conflicts_with = "url", required_unless_present = "url")]
+        to_sqlite: bool,
+        #[command(flatten)]
+        to: settings::Store,
+    },
+    /// Replace the master key; existing backups stay readable (stop every replica first)
+    RotateKey(rotate::RotateKey),
+}
+
+/// Runs one of them.
+pub fn run(global: &Global, command: Stores) -> Result<()> {
+    let dir = global.data_dir();
+    let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(2).enable_all().build()?;
+    runtime.block_on(async {
+        match command {
+            Stores::Backup { file, without_key } => backup(&dir, &file, !without_key).await,
+            Stores::Restore(restore) => recover::restore(global, restore).await,
+            Stores::Recover(recover) => recover::recover(global, recover).await,
+            Stores::Migrate { to_sqlite, to } => {
+                migrate(&dir, (!to_sqlite).then(|| to.or(settings::Store::default()))).await
+            }
+            Stores::RotateKey(rotate) => rotate::run(global, rotate).await,
+        }
+    })
+}
+
+/// `FILE.key`.
+fn key_file_of(file: &Path) -> PathBuf {
+    let mut name = file.as_os_str().to_owned();
+    name.push(".key");
+    PathBuf::from(name)
+}
+
+async fn backup(dir: &Path, file: &Path, with_key: bool) -> Result<()> {
+    let state = state::open_present(dir).await?;
+    let revision = match &state.backend {
+        Backend::Embedded(State { store, .. }) => {
+            let revision = store.copy_to(file).await?;
+            // So that `store recover` without a file finds nothing older than this.
+            State::keep_copy(store, dir).await?;
+            revision
+        }
+        Backend::Shared(_) => shared::copy_to(state.store.as_ref(), dir, file).await?,
+    };
+    let instances = state.store.range(INSTANCES).await?.entries.len();
+    state.close().await?;
+    say!("{}", file.display())?;
+    inform!("Copied the store at revision {revision}, with {instances} instances. Its secrets are encrypted.");
+    if with_key {
+        let key = key_file_of(file);
+        MasterKey::load_present(dir.join(KEY_FILE))?.save(&key)?;
+        say!("{}", key.display())?;
+        inform!("The key decrypts those secrets. Keep it apart from the copy.");
+    }
+    inform!("To restore it: cetcd --data-dir DIR store restore {}", file.display());
+    Ok(())
+}
+
+async fn migrate(dir: &Path, to: Option<settings::Store>) -> Result<()> {
+    let dir = DataDir::claim(dir)?;
+    let (from, now) = (state::open_unguarded(&dir.path).await?, SystemClock.now());
+    let is_embedded = matches!(from.backend, Backend::Embedded(_));
+    if !is_embedded {
+        match shared::guard(&dir.path, &from.store).await {
+            // An interrupted migration is continued.
+            Ok(_) | Err(cetcd_store::Error::Migration(_)) => {}
+            Err(error) => return Err(error.into()),
+        }
+    }
+    let count = if let Some(to) = &to {
+        if is_embedded {
+            shared::claim_members_if_here(&from.store, &dir.path).await?;
+        }
+        migrate::migrate(&from.store, &shared::connect(to).await?, now).await?
+    } else {
+        ensure!(!is_embedded, "the store in {} already uses SQLite", dir.path.display());
+        let to = SqliteStore::open(dir.path.join(STORE_FILE))?;
+        let count = migrate::migrate(&from.store, &to, now).await?;
+        to.close().await?;
+        count
+    };
+    shared::remember(&dir.path, to.as_ref())?;
+    from.close().await?;
+    inform!("Moved {count} records. The service will no longer start on the old store. Next: cetcd serve");
+    if to.is_some() {
+        inform!("Other control planes need the same --store and a copy of {}.", dir.path.join(KEY_FILE).display());
+    }
+    Ok(())
+}

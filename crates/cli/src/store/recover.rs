@@ -1,0 +1,296 @@
+//! `cetcd store recover` and `cetcd store restore`. Both read everything that they need before they change anything.
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_backup::ObjectStore;
+use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_recovery::{StoreCopies, audit::AuditLogs, copies::StoredCopy};
+use cetcd_store::{
+    migrate,
+    seal::MasterKey,
+    state::recover::{self, Source},
+};
+
+use super::{key_file_of, report::report};
+use crate::{Global, output::inform};
+use cetcd_server::{
+    copies::{self, fetch},
+    serve::AUDIT_FILE,
+    settings::Settings,
+    state::{self, DataDir, shared},
+    storage,
+};
+
+/// Restores a named copy.
+#[derive(Debug, clap::Args)]
+pub struct Restore {
+    /// File that `cetcd store backup` wrote, or a copy downloaded from backup storage
+    file: PathBuf,
+    /// File with its master key [default: FILE.key, or the one in the data directory]
+    #[arg(long, value_name = "KEYFILE")]
+    key: Option<PathBuf>,
+    /// Settings file of the service, which names its backup storage
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+}
+
+/// Recovers from the newest copy.
+#[derive(Debug, clap::Args)]
+pub struct Recover {
+    /// Further copies to consider, as `cetcd store backup` wrote them
+    files: Vec<PathBuf>,
+    /// Settings file of the service, which names its backup storage
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    /// File with the master key [default: the one in the data directory]
+    #[arg(long, value_name = "KEYFILE")]
+    key: Option<PathBuf>,
+    /// Continue from the store as it is, although it was rolled back or superseded; newer changes are lost
+    #[arg(long, conflicts_with_all = ["files", "key", "empty"])]
+    keep_current: bool,
+    /// Start an empty store if backup storage holds nothing that the master key can read
+    #[arg(long)]
+    empty: bool,
+}
+
+/// What a recovery works with.
+struct Recovery {
+    dir: PathBuf,
+    settings: Settings,
+    storage: Arc<dyn ObjectStore>,
+    keys: Vec<PathBuf>,
+    work: tempfile::TempDir,
+}
+
+pub(super) async fn restore(global: &Global, Restore { file, key, config }: Restore) -> Result<()> {
+    let dir = DataDir::claim(&global.data_dir())?;
+    let keys = key.map_or_else(|| [vec![key_file_of(&file)], recover::keys_in(&dir.path)].concat(), |key| vec![key]);
+    let recovery = Recovery::new(global, &dir, config.as_deref(), keys)?;
+    let source = recovery.search(&[fetch::decrypted(&file, &recovery.keys, recovery.work.path())?]);
+    let source =
+        source.first().with_context(|| format!("{} cannot be restored; nothing was changed", file.display()))?;
+    let stored = cetcd_recovery::copies::list_all(recovery.storage.as_ref()).await;
+    if let Err(error) = &stored {
+        inform!("warning: cannot read backup storage: {error}");
+    }
+    let own = recover::search(&recover::stores_in(&dir.path), &recovery.keys).sources;
+    recovery
+        .put_in_place(Some(source), None, newest_incarnation(source, &own, stored.as_deref().unwrap_or_default()))
+        .await?;
+    report(&dir.path, stored.is_ok().then_some(recovery.storage.as_ref())).await
+}
+
+pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
+    let dir = DataDir::claim(&global.data_dir())?;
+    if let Some(key) = &options.key {
+        MasterKey::load_given(key)?;
+    }
+    let beside_files = options.files.iter().map(|file| key_file_of(file));
+    let keys = options.key.iter().cloned().chain(recover::keys_in(&dir.path)).chain(beside_files).collect();
+    let mut recovery = Recovery::new(global, &dir, options.config.as_deref(), keys)?;
+    recovery.keys.extend(recovery.settings.store.master_key.clone());
+    if let Err(error) = state::finish_key_switch(&dir.path).await {
+        inform!("warning: {error:#}");
+    }
+    if options.keep_current {
+        return recovery.keep_current().await;
+    }
+    if options.files.is_empty() && recovery.is_intact().await? {
+        inform!(
+            "there is nothing to recover: the store in {} is intact and its master key is present",
+            dir.path.display()
+        );
+        return Ok(());
+    }
+    let etcd = shared::remembered(&dir.path)?;
+    if let Some(etcd) = etcd.as_ref().filter(|_| options.files.is_empty()) {
+        let unknown = "cannot tell whether the store is lost, so nothing was changed. If it is lost, restore a copy \
+                       with `cetcd store restore FILE`, or recover in a new --data-dir";
+        cetcd_store::Store::revision(&shared::connect(etcd).await?).await.context(unknown)?;
+    }
+    // Beside a store in etcd, the database in the data directory is what a migration left.
+    let mut files = if etcd.is_some() { vec![recover::kept_copy(&dir.path)] } else { recover::stores_in(&dir.path) };
+    for file in &options.files {
+        files.push(fetch::decrypted(file, &recovery.keys, recovery.work.path())?);
+    }
+    let fetched = match fetch::copies(recovery.storage.as_ref(), &recovery.keys, recovery.work.path()).await {
+        Ok(fetched) => Some(fetched),
+        // A host with SQLite has its newest copy itself. With etcd, another replica may have uploaded a newer one.
+        Err(error)
+            if (etcd.is_none() || !options.files.is_empty())
+                && !recover::search(&files, &recovery.keys).sources.is_empty() =>
+        {
+            inform!("warning: cannot read backup storage, so only the copies on this host are considered: {error:#}");
+            None
+        }
+        Err(error) => {
+            bail!("cannot read the copies of the store in {}, and nothing was changed: {error:#}", recovery.location()?)
+        }
+    };
+    let storage = fetched.is_some().then_some(recovery.storage.as_ref());
+    let fetched = fetched.unwrap_or_default();
+    for copy in &fetched.skipped {
+        inform!("warning: {} is damaged or needs another master key", copy.name);
+    }
+    files.extend(fetched.files.iter().map(|(_, file)| file.clone()));
+    let sources = recovery.search(&files);
+    let Some(source) = sources.first() else {
+        recovery.start_empty(&fetched.listed, options.empty).await?;
+        return report(&dir.path, storage).await;
+    };
+    let name = |source: &Source| match fetched.files.iter().find(|(_, file)| *file == source.store) {
+        Some((copy, _)) => format!("{} of {}", copy.name, copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC")),
+        None => source.store.display().to_string(),
+    };
+    inform!("Recovering from {}, the newest copy of the store that can be decrypted.", name(source));
+    for other in sources.iter().filter(|other| other.identity != source.identity && other.is_used) {
+        inform!(
+            "warning: the master key also decrypts {}, a copy of another store. To restore that copy instead, run \
+             `cetcd store restore FILE`",
+            name(other)
+        );
+    }
+    let mut audit_logs = Vec::new();
+    if storage.is_some() && !std::fs::metadata(dir.path.join(AUDIT_FILE)).is_ok_and(|log| log.len() > 0) {
+        let logs = AuditLogs::new(Arc::clone(&recovery.storage), &source.identity);
+        let downloaded = logs.download(&fetch::sealers(&recovery.keys), recovery.work.path()).await;
+        audit_logs = downloaded.context("cannot read the audit log in backup storage, and nothing was changed")?;
+    }
+    copies::put_audit_logs(&dir.path, &audit_logs)?;
+    recovery.put_in_place(Some(source), None, newest_incarnation(source, &sources, &fetched.listed)).await?;
+    report(&dir.path, storage).await
+}
+
+/// The highest incarnation that the store of `source` is known to have had.
+fn newest_incarnation(source: &Source, others: &[Source], stored: &[StoredCopy]) -> u64 {
+    let local = others.iter().filter(|other| other.identity == source.identity).map(|other| other.position.incarnation);
+    let stored = stored.iter().filter(|copy| copy.identity == source.identity).filter_map(|copy| copy.generation);
+    local.chain(stored.map(|generation| generation.incarnation)).max().unwrap_or_default()
+}
+
+impl Recovery {
+    fn new(global: &Global, dir: &DataDir, config: Option<&Path>, keys: Vec<PathBuf>) -> Result<Self> {
+        let (settings, dir) = (global.settings(config)?, dir.path.clone());
+        let work = tempfile::tempdir_in(&dir).with_context(|| format!("cannot write to {}", dir.display()))?;
+        Ok(Self { storage: storage::storage(&settings, &dir)?, settings, keys, work, dir })
+    }
+
+    fn location(&self) -> Result<cetcd_backup::Location> {
+        storage::location(&self.settings, &self.dir)
+    }
+
+    /// The usable copies among `files`, the best first. Prints why the others are not usable.
+    fn search(&self, files: &[PathBuf]) -> Vec<Source> {
+        let found = recover::search(files, &self.keys);
+        for (path, reason) in &found.useless {
+            inform!("warning: cannot use {}: {reason}", path.display());
+        }
+        found.sources
+    }
+
+    /// Whether the store opens and backup storage has nothing better.
+    async fn is_intact(&self) -> Result<bool> {
+        let Ok(state) = state::open_present(&self.dir).await else { return Ok(false) };
+        let is_intact = match StoreCopies::new(Arc::clone(&state.store), Arc::clone(&self.storage)).check().await {
+            Err(cetcd_recovery::Error::Behind(_) | cetcd_recovery::Error::Superseded(_)) => false,
+            Err(error) => {
+                inform!("warning: cannot check for a newer copy in backup storage: {error}");
+                true
+            }
+            // An earlier attempt with the wrong settings may have started an empty store under this key.
+            Ok(()) if !recover::is_used(state.store.as_ref()).await? => {
+                let identity = cetcd_store::state::identity(&state.store).await?;
+                let fetched = fetch::copies(self.storage.as_ref(), &self.keys, self.work.path()).await?;
+                let files: Vec<_> = fetched.files.into_iter().map(|(_, file)| file).collect();
+                !recover::search(&files, &self.keys)
+                    .sources
+                    .iter()
+                    .any(|other| other.identity != identity && other.is_used)
+            }
+            Ok(()) => true,
+        };
+        state.close().await?;
+        Ok(is_intact)
+    }
+
+    async fn keep_current(&self) -> Result<()> {
+        let state = state::open_unguarded(&self.dir).await?;
+        migrate::require_settled(state.store.as_ref()).await?;
+        let stored = StoreCopies::new(Arc::clone(&state.store), Arc::clone(&self.storage)).list().await;
+        let stored = stored.context("cannot read the copies in backup storage, and nothing was changed")?;
+        let newest = stored.first().and_then(|copy| copy.generation).unwrap_or_default().incarnation;
+        recover::keep_current(
+            state.store.as_ref(),
+            newest.max(shared::last_incarnation(&self.dir)?),
+            SystemClock.now(),
+        )
+        .await?;
+        state.close().await?;
+        inform!(
+            "Kept the current store. Its lost changes were not recovered, so deleted or disabled credentials may \
+             work again. Check `cetcd key list` and `cetcd access user list`."
+        );
+        report(&self.dir, Some(self.storage.as_ref())).await
+    }
+
+    /// Starts an empty store, unless that would hide a wrong key or a wrong location.
+    async fn start_empty(&self, listed: &[StoredCopy], is_wanted: bool) -> Result<()> {
+        let Some(key) = self.keys.iter().find(|key| MasterKey::load_given(key).is_ok()) else {
+            bail!(
+                "there is no master key in {}, so nothing can be recovered. Name it with --key KEYFILE. Nothing was changed, and \
+                 clusters keep serving",
+                self.dir.display()
+            )
+        };
+        let location = self.location()?;
+        let next = "Nothing was changed. To start an empty store anyway, add --empty";
+        if !is_wanted {
+            ensure!(
+                listed.is_empty(),
+                "{location} has {} copies of a store, but the master key {} decrypts none of them. If the master key \
+                 was rotated, pass the newest key with --key KEYFILE. {next}",
+                listed.len(),
+                key.display()
+            );
+            let sealers = fetch::sealers(&self.keys);
+            ensure!(
+                self.settings.backup.url.is_none()
+                    || !fetch::instances_with_backups(self.storage.as_ref(), &sealers).await?.is_empty(),
+                "nothing to recover was found in {location}: it has neither a copy of the store nor a snapshot that the \
+                 master key {} can decrypt. Check the bucket and the prefix in `backup.url`. {next}",
+                key.display()
+            );
+        }
+        inform!(
+            "There is no copy of the store in {location}. Starting an empty one with the key in {}.",
+            key.display()
+        );
+        if self.settings.backup.url.is_none() {
+            inform!("If the service kept its backups elsewhere, run this command again with --config FILE.");
+        }
+        self.put_in_place(None, Some(key), 0).await
+    }
+
+    async fn put_in_place(&self, source: Option<&Source>, key: Option<&Path>, replaced: u64) -> Result<()> {
+        let now = SystemClock.now();
+        let stamp = format!("{}-{:03}", now.strftime("%Y%m%dT%H%M%SZ"), now.subsec_millisecond());
+        let quarantined = self.dir.join("lost-stores").join(stamp);
+        let replaced = replaced.max(shared::last_incarnation(&self.dir)?);
+        let moved = recover::put_in_place(&self.dir, source, key, replaced, &quarantined).await?;
+        if shared::remembered(&self.dir)?.is_some() {
+            shared::remember(&self.dir, None)?;
+            inform!(
+                "The store is now SQLite. Do not start a control plane on the former etcd. To move the store to an empty etcd: \
+                 cetcd store migrate --store URL"
+            );
+        }
+        if !moved.is_empty() {
+            inform!("The replaced files are kept in {}.", quarantined.display());
+        }
+        Ok(())
+    }
+}

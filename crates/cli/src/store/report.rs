@@ -1,0 +1,98 @@
+//! Compares a recovered store with the members on this host and with backup storage.
+
+use std::path::Path;
+
+use anyhow::Result;
+use cetcd_backup::ObjectStore;
+use cetcd_core::{Instance, Status};
+use cetcd_host::files::write_private;
+use cetcd_service::accounts::keys;
+use cetcd_store::{
+    Store,
+    records::{self, INSTANCES},
+    state::CREDENTIALS_FILE,
+};
+
+use crate::output::{inform, say};
+use cetcd_server::{
+    copies::fetch,
+    serve,
+    state::{
+        self,
+        members::{instances_in, ordinals_in},
+    },
+};
+
+/// Makes sure that the service will have credentials, and prints which instances the store knows and which it does not.
+/// `storage` is `None` if it is known to be unreadable.
+pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>) -> Result<()> {
+    let state = state::open_present(dir).await?;
+    let store: &dyn Store = &state.store;
+    let credentials = std::fs::read_to_string(dir.join(CREDENTIALS_FILE)).unwrap_or_default();
+    if !keys::list_keys(store).await?.iter().any(|key| credentials.contains(&key.secret_id)) {
+        // The next start writes them.
+        write_private(&dir.join(serve::CREDENTIALS_OWED_FILE), b"")?;
+    }
+    let (mut known, mut without_members) = (Vec::new(), 0);
+    for entry in store.range(INSTANCES).await?.entries {
+        let instance: Instance = records::decode(&entry)?.value;
+        let status: Option<records::Record<Status>> = records::get(store, &records::status_key(&instance.id)).await?;
+        let status = status.map(|status| status.value).unwrap_or_default();
+        let recorded: Vec<u32> = status.members.iter().map(|member| member.ordinal).collect();
+        let found = ordinals_in(dir, &instance.id);
+        say!("{}  {}", instance.id, instance.spec.meta.name)?;
+        if status.may_have_formed && !instance.spec.requests.deleting {
+            inform!(
+                "  This instance was being created when the store was copied. Its creation will continue, unless \
+                 clients have already used the cluster."
+            );
+        }
+        let differs = instance.spec.hosting.is_process() && found != recorded;
+        if differs && found.is_empty() {
+            without_members += 1;
+            inform!("  Its members have no data on this host.");
+        } else if differs {
+            inform!(
+                "  Its members changed after the copy was made: the store has {recorded:?}, and \
+                 {}/runtime/members/{} has {found:?}. No member is removed because of this difference. See: cetcd \
+                 get {1}",
+                dir.display(),
+                instance.id
+            );
+        }
+        known.push(instance.id);
+    }
+    for id in instances_in(dir).iter().filter(|id| !known.contains(id)) {
+        inform!(
+            "{id} is not in the store: it was created after the copy. Its members are left alone, with their data in \
+             {}/runtime/members/{id}.",
+            dir.display()
+        );
+    }
+    if let Some(storage) = storage {
+        match fetch::instances_with_backups(storage, std::slice::from_ref(&state.sealer)).await {
+            Ok(with_backups) => {
+                for id in with_backups.iter().filter(|id| !known.contains(id)) {
+                    if store.range(&records::snapshots_prefix(id)).await?.entries.is_empty() {
+                        inform!(
+                            "{id} has backups, but the store has no record of them. To register them: \
+                             cetcd snapshot adopt {id}"
+                        );
+                    }
+                }
+            }
+            Err(error) => inform!("warning: cannot check backup storage for unregistered backups: {error:#}"),
+        }
+    }
+    state.close().await?;
+    inform!(
+        "The store has {} instances. Next: cetcd serve, which takes over the members that are running.",
+        known.len()
+    );
+    if without_members > 0 {
+        inform!(
+            "If the members of {without_members} instances are lost too, then run: cetcd snapshot restore --all --latest"
+        );
+    }
+    Ok(())
+}

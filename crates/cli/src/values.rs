@@ -1,0 +1,103 @@
+//! Errors for refused command-line values, which name the accepted form instead of a parser's internals.
+
+use std::{
+    error::Error,
+    num::{IntErrorKind, ParseIntError},
+};
+
+use clap::error::{ContextKind, ContextValue, ErrorKind};
+
+/// What a numeric argument accepts, by a part of its name as clap prints it (`--timeout <TIMEOUT>`).
+const NUMBERS: [(&str, &str); 9] = [
+    ("<SIZE>", "1, 3, 5, 7 or 9"),
+    ("--timeout ", "a whole number of seconds, such as 600"),
+    ("<SECONDS>", "a whole number of seconds, such as 3600"),
+    ("<MS>", "a whole number of milliseconds, such as 1000"),
+    ("<BYTES>", "a whole number of bytes, such as 1572864"),
+    ("--disk-size ", "a whole number of GB, such as 20"),
+    ("<GIB>", "a whole number of GiB, such as 4"),
+    ("<DAYS>", "a whole number of days, such as 30"),
+    ("<MONTHS>", "a whole number of months, such as 12"),
+];
+
+/// Parses a count from 1 to `MOST`.
+pub fn up_to<const MOST: u16>(text: &str) -> Result<u16, String> {
+    let count = text.parse::<u16>().ok().filter(|count| (1..=MOST).contains(count));
+    count.ok_or_else(|| format!("expected a whole number from 1 to {MOST}"))
+}
+
+/// Rewrites an error from a library's value parser. Other errors are returned unchanged.
+pub fn explain(error: clap::Error) -> clap::Error {
+    match message(&error) {
+        Some(message) => clap::Error::raw(ErrorKind::ValueValidation, message),
+        None => error,
+    }
+}
+
+fn message(error: &clap::Error) -> Option<String> {
+    let ContextValue::String(argument) = error.get(ContextKind::InvalidArg)? else { return None };
+    let ContextValue::String(value) = error.get(ContextKind::InvalidValue)? else { return None };
+    let form = accepted(argument, error.source()?)?;
+    Some(format!("invalid value '{value}' for '{argument}': expected {form}\n\nFor more information, try '--help'.\n"))
+}
+
+fn accepted(argument: &str, cause: &(dyn Error + 'static)) -> Option<String> {
+    let text = cause.to_string();
+    let number = NUMBERS.iter().find(|(name, _)| argument.contains(*name)).map(|(_, form)| *form);
+    // clap reports the range of a narrow integer type only as text.
+    if let Some((_, most)) = text.split_once(" is not in 0..=") {
+        return Some(number.map_or_else(|| format!("a whole number from 0 to {most}"), str::to_owned));
+    }
+    let form = if let Some(error) = cause.downcast_ref::<ParseIntError>() {
+        let is_too_large = *error.kind() == IntErrorKind::PosOverflow;
+        number.unwrap_or(if is_too_large { "a smaller whole number" } else { "a whole number without a sign or unit" })
+    } else if cause.is::<jiff::Error>() {
+        "a duration in hours, minutes or seconds, such as 30m or 24h"
+    } else if cause.is::<ipnet::AddrParseError>() {
+        "a network in CIDR notation, such as 10.0.0.0/8, 203.0.113.7/32 or 2001:db8::/32"
+    } else if cause.is::<std::net::AddrParseError>() && text.contains("socket") {
+        "an IP address and a port, such as 127.0.0.1:8379 or [::1]:8379"
+    } else if cause.is::<std::net::AddrParseError>() {
+        "an IP address, such as 10.0.0.5"
+    } else {
+        return None;
+    };
+    Some(form.to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::help;
+
+    fn refusal(line: &str) -> String {
+        explain(help::command().try_get_matches_from(line.split(' ')).unwrap_err()).to_string()
+    }
+
+    #[test]
+    fn refused_values_name_the_accepted_form() {
+        for (line, form) in [
+            ("cetcd silence add a --note n --for 1d", "a duration in hours, minutes or seconds, such as 30m or 24h"),
+            ("cetcd create a --size two", "1, 3, 5, 7 or 9"),
+            ("cetcd resize a two", "1, 3, 5, 7 or 9"),
+            ("cetcd create a --disk-size 20G", "a whole number of GB, such as 20"),
+            ("cetcd wait a --timeout 5m", "a whole number of seconds, such as 600"),
+            ("cetcd renew a --months=-1", "a whole number of months, such as 12"),
+            ("cetcd policy create a b --keep=-1", "a whole number without a sign or unit"),
+            ("cetcd policy create a b --keep 99999999999999999999", "a smaller whole number"),
+            ("cetcd logs a --tail 0", "a whole number from 1 to 1000"),
+            ("cetcd events a --limit many", "a whole number from 1 to 100"),
+            ("cetcd account sources 1 --allow 10.0.0.0/33", "a network in CIDR notation"),
+            ("cetcd serve --listen localhost", "an IP address and a port"),
+        ] {
+            let refusal = refusal(line);
+            assert!(refusal.contains(&format!("': expected {form}")), "{line}: {refusal}");
+            assert!(!refusal.contains("jiff"), "{line}: {refusal}");
+        }
+    }
+
+    #[test]
+    fn other_usage_errors_are_unchanged() {
+        assert!(refusal("cetcd list --output xml").contains("possible values: table, json"));
+    }
+}

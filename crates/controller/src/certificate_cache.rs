@@ -1,0 +1,74 @@
+//! The certificates of instances, opened and read once for each time that they were written: every member is asked every few
+//! seconds, by the reconciler, the backup controller and the monitor.
+
+use std::{
+    collections::{BTreeMap, HashMap},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+};
+
+use cetcd_core::InstanceId;
+use cetcd_etcd::admin::ClientCredentials;
+use cetcd_runtime::Fingerprint;
+use cetcd_store::records;
+
+use crate::{Result, World, certificates::Read};
+
+/// What follows from the certificates of an instance.
+pub(crate) struct Certificates {
+    /// The revision that they were read at.
+    pub revision: u64,
+    /// By which the control plane is let in.
+    pub client: Arc<ClientCredentials>,
+    /// What they say.
+    pub read: Read,
+    /// What each member is to show.
+    pub prints: BTreeMap<u32, Fingerprint>,
+}
+
+/// The certificates that were read so far, by instance. Clones are the same.
+#[derive(Clone, Default)]
+pub struct CertificateCache(Arc<Mutex<HashMap<InstanceId, Arc<Certificates>>>>);
+
+impl CertificateCache {
+    fn all(&self) -> MutexGuard<'_, HashMap<InstanceId, Arc<Certificates>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Those of an instance, which may have been written again since.
+    pub(crate) fn of(&self, id: &InstanceId) -> Option<Arc<Certificates>> {
+        self.all().get(id).cloned()
+    }
+
+    /// Drops those of an instance that is gone.
+    pub(crate) fn forget(&self, id: &InstanceId) {
+        self.all().remove(id);
+    }
+}
+
+/// The certificates of an instance as they are in the store; `None` where it has none.
+pub(crate) async fn read(world: &World, id: &InstanceId) -> Result<Option<Arc<Certificates>>> {
+    let Some(entry) = world.store.get(&records::certificates_key(id)).await? else {
+        world.certificates.forget(id);
+        return Ok(None);
+    };
+    if let Some(known) = world.certificates.of(id).filter(|known| known.revision == entry.mod_revision) {
+        return Ok(Some(known));
+    }
+    let all = records::open_certificates(&world.sealer, id, &entry)?;
+    let print = |ordinal: &u32| Some((*ordinal, Fingerprint::of(&all.of_member(*ordinal)?)));
+    let certificates = Arc::new(Certificates {
+        revision: entry.mod_revision,
+        client: Arc::new(ClientCredentials { ca: all.trusted(), client: all.client.clone() }),
+        read: Read::new(world.issuer.as_ref(), &all)?,
+        prints: all.members.keys().filter_map(print).collect(),
+    });
+    world.certificates.all().insert(id.clone(), Arc::clone(&certificates));
+    Ok(Some(certificates))
+}
+
+impl World {
+    /// What lets the control plane in to the members of an instance; `None` where it has no certificates yet.
+    pub async fn credentials(&self, id: &InstanceId) -> Result<Option<Arc<ClientCredentials>>> {
+        Ok(read(self, id).await?.map(|certificates| Arc::clone(&certificates.client)))
+    }
+}

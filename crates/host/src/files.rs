@@ -1,0 +1,71 @@
+//! Private files and directories, written so that a crash never leaves part of one.
+
+use std::{
+    fs,
+    io::{self, Write},
+    os::unix::fs::{DirBuilderExt, OpenOptionsExt},
+    path::Path,
+};
+
+/// Replaces a file in one step: a reader sees the old text or the new, never a part. Mode 0600.
+///
+/// Only one process may write the file. A temporary file that a crash left is removed by the next write.
+///
+/// `durable`: the new text is on disk when this returns, and not only in the system's memory.
+pub fn write_atomically(path: &Path, bytes: &[u8], durable: bool) -> io::Result<()> {
+    let name = path.file_name().ok_or(io::ErrorKind::InvalidInput)?;
+    let parent = path.parent().ok_or(io::ErrorKind::InvalidInput)?;
+    let mut temporary_name = std::ffi::OsString::from(".");
+    temporary_name.push(name);
+    temporary_name.push(".tmp");
+    let temporary = parent.join(temporary_name);
+    // One that a crash left may carry another mode or owner's text: it is never written over.
+    match fs::remove_file(&temporary) {
+        Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+        _ => {}
+    }
+    let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
+    file.write_all(bytes)?;
+    if durable {
+        file.sync_all()?;
+    }
+    fs::rename(&temporary, path)?;
+    if durable {
+        fs::File::open(parent)?.sync_all()?;
+    }
+    Ok(())
+}
+
+/// Makes a directory that only its owner can look into.
+pub fn private_dir(path: &Path) -> io::Result<()> {
+    fs::DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+/// Writes a file (0600) whole or not at all, also where several processes write it at once.
+pub fn write_private(path: &Path, contents: &[u8]) -> io::Result<()> {
+    // Its mode is 0600, and it is gone where this fails.
+    let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(Path::new("")))?;
+    file.write_all(contents)?;
+    file.as_file().sync_all()?;
+    file.persist(path)?;
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn a_replaced_file_is_private_even_where_a_crash_left_a_public_half() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::write(dir.path().join(".key.tmp"), "half").unwrap();
+        let path = dir.path().join("key");
+        write_atomically(&path, b"whole", true).unwrap();
+        assert_eq!(fs::read(&path).unwrap(), b"whole");
+        assert_eq!(fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+        assert!(!dir.path().join(".key.tmp").exists());
+    }
+}

@@ -1,0 +1,68 @@
+//! What the certificates in a member's folder say. The files are read at each observation, and parsed when they change.
+
+use std::{
+    collections::HashMap,
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use cetcd_core::{
+    certificates::Validity,
+    member::{KeyPair, MemberCertificates, MemberPaths},
+};
+use jiff::Timestamp;
+use sha2::{Digest, Sha256};
+
+use super::files;
+use cetcd_runtime::Fingerprint;
+
+/// For each file of one member: the SHA-256 of its text, and when each certificate in it is valid.
+#[derive(Default)]
+pub struct ParsedCertificates(HashMap<PathBuf, ([u8; 32], Vec<Validity>)>);
+
+impl ParsedCertificates {
+    /// What its files present and refuse, and when all that they present is valid.
+    pub fn presented(&mut self, paths: &MemberPaths) -> io::Result<(Fingerprint, Option<Validity>)> {
+        let read = |cert: &Path, key: &Path| {
+            io::Result::Ok(KeyPair { cert: fs::read_to_string(cert)?, key: fs::read_to_string(key)? })
+        };
+        let server = read(&paths.server_cert, &paths.server_key)?;
+        let peer = read(&paths.peer_cert, &paths.peer_key)?;
+        let both = [self.of(&paths.server_cert, &server.cert), self.of(&paths.peer_cert, &peer.cert)];
+        let valid = both.into_iter().flatten().reduce(Validity::both);
+        // Members that an earlier release started have none.
+        let revoked = files::absent_is_fine(fs::read(&paths.revoked))?;
+        Ok((Fingerprint::of(&MemberCertificates { server, peer, revoked, ..MemberCertificates::default() }), valid))
+    }
+
+    /// When any of the CAs of clients is valid, and any of those of peers. A member reads them at its start, and only then: the
+    /// files are written for a start.
+    pub fn trusted(&mut self, paths: &MemberPaths) -> Option<Validity> {
+        let any = |one: Validity, other: Validity| {
+            let (from, until) = (one.from.min(other.from), one.until.max(other.until));
+            Validity { from, until }
+        };
+        let mut read = |path: &Path| self.of(path, &fs::read_to_string(path).ok()?).into_iter().reduce(any);
+        // Members that an earlier release started have one file for both.
+        read(&paths.ca).into_iter().chain(read(&paths.peer_ca)).reduce(Validity::both)
+    }
+
+    fn of(&mut self, path: &Path, pem: &str) -> Vec<Validity> {
+        let sum: [u8; 32] = Sha256::digest(pem).into();
+        let known = self.0.entry(path.to_owned()).or_default();
+        if known.0 != sum {
+            *known = (sum, validities(pem).collect());
+        }
+        known.1.clone()
+    }
+}
+
+/// When each of the certificates in PEM holds.
+fn validities(pem: &str) -> impl Iterator<Item = Validity> {
+    let blocks = x509_parser::pem::Pem::iter_from_buffer(pem.as_bytes());
+    blocks.map_while(Result::ok).filter_map(|pem| {
+        let validity = pem.parse_x509().ok()?.validity().clone();
+        let at = |time: x509_parser::time::ASN1Time| Timestamp::from_second(time.timestamp()).ok();
+        Some(Validity { from: at(validity.not_before)?, until: at(validity.not_after)? })
+    })
+}

@@ -1,0 +1,504 @@
+//! The host's endpoint process: its routes, and that it runs while there are any.
+
+use std::{
+    collections::BTreeMap,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use cetcd_core::{
+    Clock, InstanceId,
+    internet::PublicRoute,
+    observed::{ObservedPublic, Process},
+};
+use cetcd_endpoint::files::{self as shared, Limits, Pause, Public, Route, RouteStatus, Status};
+use rustix::process::Signal;
+use tokio::{
+    sync::{Mutex, Notify},
+    time::Instant,
+};
+use tracing::warn;
+
+use super::{
+    CommandLine,
+    changes::Changes,
+    files,
+    heartbeat::{self, Heartbeat, Rhythm},
+    member::blocking,
+    supervised::Supervised,
+};
+use cetcd_runtime::{EndpointSpec, EndpointView, Error};
+
+/// How long the process may take to do what a route file says.
+const APPLIED_WITHIN: Duration = Duration::from_secs(10);
+
+/// How long it may take to say what it does about a public address.
+const PUBLIC_WITHIN: Duration = Duration::from_secs(1);
+
+/// How often its status is read while it is waited for.
+const POLL_EVERY: Duration = Duration::from_millis(20);
+
+/// How often while a pause is waited for: clients wait too.
+const QUIESCE_POLL_EVERY: Duration = Duration::from_millis(3);
+
+/// The longest pause before it is started again after it ended soon after its start.
+const LONGEST_PAUSE: Duration = Duration::from_secs(5);
+
+/// The endpoint process and its routes.
+pub struct Endpoint {
+    command: CommandLine,
+    session_wrapper: Option<CommandLine>,
+    grace: Duration,
+    limits: Limits,
+    process: Arc<Supervised>,
+    heartbeat: Heartbeat,
+    changes: Arc<Changes>,
+    ended: Arc<Notify>,
+    /// Numbers the holds.
+    clock: Arc<dyn Clock>,
+    /// Held by whatever changes routes or the process.
+    changing: Mutex<()>,
+}
+
+/// What the process with that pid said last; a file of another says nothing.
+fn status_of(dir: &Path, pid: i32) -> Option<Status> {
+    let status = shared::read_status(dir).ok().flatten();
+    status.filter(|status| i64::from(status.pid) == i64::from(pid))
+}
+
+/// The endpoint's folder within a runtime's root, absolute: what its command line has to name.
+pub fn endpoint_dir(root: &Path) -> PathBuf {
+    std::path::absolute(root).unwrap_or_else(|_| root.to_owned()).join("endpoint")
+}
+
+impl Endpoint {
+    /// The endpoint of the runtime at `root`, as nothing is known of it.
+    pub fn new(
+        root: &Path,
+        command: CommandLine,
+        session_wrapper: Option<CommandLine>,
+        grace: Duration,
+        limits: Limits,
+        clock: Arc<dyn Clock>,
+        changes: &Arc<Changes>,
+    ) -> Arc<Self> {
+        let dir = endpoint_dir(root);
+        let log = dir.join("log").join("endpoint.log");
+        let ended = Arc::new(Notify::new());
+        let notify = Arc::clone(&ended);
+        // Its first argument says more than its binary's name, which the next release may change.
+        let program = command.arguments.first().cloned().unwrap_or_default();
+        let report = move || notify.notify_one();
+        Arc::new(Self {
+            command,
+            session_wrapper,
+            grace,
+            limits,
+            process: Supervised::new("endpoint".to_owned(), program, dir, log, Arc::clone(&clock), report),
+            heartbeat: Heartbeat::default(),
+            clock,
+            changes: Arc::clone(changes),
+            ended,
+            changing: Mutex::new(()),
+        })
+    }
+
+    /// Finds the process again after this program's start, and from then on keeps it running.
+    pub fn supervise(self: &Arc<Self>, marked: &[cetcd_host::Marked]) {
+        // One that is missed holds the lock of the folder: the next ends at once, and the pause brings an observation.
+        self.process.find(marked);
+        // Looks once at the beginning: it may have ended while no process watched it.
+        self.ended.notify_one();
+        let ended = Arc::clone(&self.ended);
+        tokio::spawn(keep_running(Arc::downgrade(self), ended));
+        tokio::spawn(keep_asking(Arc::downgrade(self)));
+    }
+
+    /// Asks the process whether it lives, through one of its routes, another in each `round`. One that does not answer is
+    /// ended, and started again like any that ended. Answers how long to wait for the next question.
+    async fn ask(&self, round: usize) -> Duration {
+        let Some(pid) = self.process.pid() else { return Rhythm::NORMAL.every };
+        let status = self.status(pid).await;
+        let rhythm = match &status {
+            _ if cetcd_host::is_stopped(pid) => Rhythm::STOPPED,
+            None => Rhythm::STARTING,
+            Some(status) if status.answers => Rhythm::NORMAL,
+            Some(_) => Rhythm::EARLIER_RELEASE,
+        };
+        let begun = Instant::now();
+        let answered = if let Some(status) = status {
+            let serving: Vec<_> = status.routes.iter().filter(|(_, route)| route.serving).collect();
+            let Some((instance, route)) = serving.get(round % serving.len().max(1)) else { return rhythm.every };
+            match heartbeat::answers(route.listen, rhythm.within).await {
+                Ok(answered) => answered || self.accepted(pid, instance).await > route.accepted,
+                Err(_) => return rhythm.every,
+            }
+        } else {
+            tokio::time::sleep(rhythm.within).await;
+            self.status(pid).await.is_some()
+        };
+        if !answered && begun.elapsed() > rhythm.within * 2 {
+            // This process was not let run.
+            return Duration::ZERO;
+        }
+        let misses = self.heartbeat.note(pid, answered);
+        if answered {
+            return rhythm.every;
+        }
+        if let Some(trouble) = self.heartbeat.trouble(pid) {
+            for instance in self.routes().await.unwrap_or_default() {
+                self.changes.bump(&instance);
+            }
+            if misses >= rhythm.misses && self.process.pid() == Some(pid) {
+                warn!("{trouble}; restarting it");
+                if let Err(error) = self.process.signal(Signal::KILL) {
+                    warn!("{error}");
+                }
+                return rhythm.every;
+            }
+        }
+        Duration::ZERO
+    }
+
+    /// Connections of an instance that the process says it has accepted.
+    async fn accepted(&self, pid: i32, instance: &str) -> u64 {
+        let status = self.status(pid).await;
+        status.and_then(|status| Some(status.routes.get(instance)?.accepted)).unwrap_or_default()
+    }
+
+    /// Why clients cannot come in, where the process runs and does not answer.
+    fn trouble(&self) -> Option<String> {
+        self.heartbeat.trouble(self.process.pid()?)
+    }
+
+    /// Sees to it that the route is served as `spec` says.
+    pub async fn ensure(&self, spec: &EndpointSpec) -> Result<(), Error> {
+        let public =
+            spec.public.as_ref().map(|public| Public { listen: public.listen, allowed: public.allowed.clone() });
+        let (backends, parting) = (spec.backends.clone(), spec.parting.clone());
+        let mut route = Route { parting, public, ..Route::new(spec.listen, backends) };
+        {
+            let _changing = self.changing.lock().await;
+            route.revocations = self.route(&spec.instance).await?.map_or(0, |present| present.revocations);
+            self.write(&spec.instance, &route).await?;
+            self.start().await?;
+        }
+        let mut last = None;
+        let applied = async {
+            loop {
+                let status = self.statuses().await.remove(spec.instance.as_str());
+                let applied = status.as_ref().is_some_and(|status| status.serving && same(status, &route));
+                if applied && self.trouble().is_none() {
+                    return;
+                }
+                last = status;
+                tokio::time::sleep(POLL_EVERY).await;
+            }
+        };
+        if tokio::time::timeout(APPLIED_WITHIN, applied).await.is_ok() {
+            // Not a failure: an address that cannot be had does not keep clients from the other.
+            let _ = tokio::time::timeout(PUBLIC_WITHIN, self.follows(&spec.instance, route.public.as_ref())).await;
+            return Ok(());
+        }
+        let reason = match (last.and_then(|status| status.error), self.process.pid()) {
+            (Some(reason), _) => reason,
+            (None, Some(_)) => "it did not respond".to_owned(),
+            (None, None) => "its process is not running".to_owned(),
+        };
+        Err(Error::Timeout {
+            what: format!("the endpoint of {} did not listen on {} ({reason})", spec.instance, spec.listen),
+            seconds: APPLIED_WITHIN.as_secs(),
+        })
+    }
+
+    /// Waits until the process says what it does about the public address.
+    async fn follows(&self, instance: &InstanceId, public: Option<&Public>) {
+        while self
+            .statuses()
+            .await
+            .remove(instance.as_str())
+            .and_then(|said| said.public)
+            .map(|said| said.public)
+            .as_ref()
+            != public
+        {
+            tokio::time::sleep(POLL_EVERY).await;
+        }
+    }
+
+    /// Holds back what the clients of an instance send, until all is at rest.
+    pub async fn pause(
+        &self,
+        instance: &InstanceId,
+        longest: Duration,
+        leaving: Option<SocketAddr>,
+    ) -> Result<(), Error> {
+        let milliseconds = u64::try_from(longest.as_millis()).unwrap_or(u64::MAX);
+        let number = u64::try_from(self.clock.now().as_microsecond()).unwrap_or_default();
+        {
+            let _changing = self.changing.lock().await;
+            let Some(route) = self.route(instance).await? else { return Ok(()) };
+            self.write(instance, &Route { pause: Some(Pause { number, milliseconds, leaving }), ..route }).await?;
+        }
+        let quiesced = async {
+            while self.statuses().await.remove(instance.as_str()).and_then(|status| status.quiesced) != Some(number) {
+                tokio::time::sleep(QUIESCE_POLL_EVERY).await;
+            }
+        };
+        tokio::time::timeout(longest.min(Pause::LONGEST), quiesced).await.map_err(|_| Error::Timeout {
+            what: format!("the endpoint of {instance} did not finish its in-flight requests"),
+            seconds: longest.as_secs(),
+        })
+    }
+
+    /// Ends a pause.
+    pub async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
+        let _changing = self.changing.lock().await;
+        match self.route(instance).await? {
+            Some(route) if route.pause.is_some() => self.write(instance, &Route { pause: None, ..route }).await,
+            _ => Ok(()),
+        }
+    }
+
+    /// Ends the connections from before revocation number `revocations`.
+    pub async fn end_connections(&self, instance: &InstanceId, revocations: u64) -> Result<(), Error> {
+        {
+            let _changing = self.changing.lock().await;
+            let Some(route) = self.route(instance).await? else { return Ok(()) };
+            self.write(instance, &Route { revocations, ..route }).await?;
+        }
+        let begun = async {
+            while self.statuses().await.remove(instance.as_str()).and_then(|said| said.revocations) != Some(revocations)
+            {
+                tokio::time::sleep(POLL_EVERY).await;
+            }
+        };
+        tokio::time::timeout(APPLIED_WITHIN, begun).await.map_err(|_| Error::Timeout {
+            what: format!("the endpoint of {instance} did not start closing its connections"),
+            seconds: APPLIED_WITHIN.as_secs(),
+        })
+    }
+
+    /// Closes the route of an instance. The process ends with the last one.
+    pub async fn remove(&self, instance: &InstanceId) -> Result<(), Error> {
+        let _changing = self.changing.lock().await;
+        let path = shared::route_path(&self.dir(), instance.as_str());
+        let failed = Error::io(format!("remove {}", path.display()));
+        blocking(move || files::remove(&path)).await.map_err(failed)?;
+        if self.routes().await?.is_empty() {
+            self.process.stop(self.grace).await?;
+            let dir = self.dir();
+            let failed = Error::io(format!("remove {}", dir.display()));
+            return blocking(move || files::remove_tree(&dir)).await.map_err(failed);
+        }
+        let closed = async {
+            while self.process.pid().is_some() && self.statuses().await.contains_key(instance.as_str()) {
+                tokio::time::sleep(POLL_EVERY).await;
+            }
+        };
+        tokio::time::timeout(APPLIED_WITHIN, closed).await.map_err(|_| Error::Timeout {
+            what: format!("the endpoint of {instance} was not closed"),
+            seconds: APPLIED_WITHIN.as_secs(),
+        })
+    }
+
+    /// One observation of the route of an instance; `None` where there is none.
+    pub async fn view(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
+        let Some(route) = self.route(instance).await? else { return Ok(None) };
+        let status = self.statuses().await.remove(instance.as_str());
+        let said = status.as_ref().and_then(|status| status.public.as_ref());
+        let asked = route.public.as_ref().or(said.map(|said| &said.public));
+        let public = asked.map(|asked| {
+            let said = said.filter(|said| said.public == *asked);
+            ObservedPublic {
+                route: PublicRoute { listen: asked.listen, allowed: asked.allowed.clone() },
+                serving: said.is_some_and(|said| said.serving),
+                error: said.map_or_else(|| unresponsive(status.as_ref()), |said| said.error.clone()),
+            }
+        });
+        let denied = said.map_or(0, |said| said.denied);
+        let listen = route.listen;
+        let status = status.filter(|status| status.listen == listen);
+        let trouble = self.trouble().or_else(|| match &status {
+            Some(status) if status.serving => None,
+            Some(status) => status.error.clone(),
+            None if self.process.pid().is_none() => Some("the endpoint process is not running".to_owned()),
+            None => Some(format!("the endpoint process has not reported yet that it listens on {listen}")),
+        });
+        Ok(Some(EndpointView {
+            listen,
+            serving: status.as_ref().is_some_and(|status| status.serving) && trouble.is_none(),
+            crowded: status.as_ref().filter(|status| status.crowded).map(|status| (status.connections, status.limit)),
+            draining: status.as_ref().map(|status| status.draining.clone()).unwrap_or_default(),
+            revocations: status.as_ref().and_then(|status| status.revocations),
+            backends: status.map_or(route.backends, |status| status.backends),
+            trouble,
+            public,
+            denied,
+        }))
+    }
+
+    async fn route(&self, instance: &InstanceId) -> Result<Option<Route>, Error> {
+        let (dir, of) = (self.dir(), instance.clone());
+        let read = blocking(move || shared::read_route(&dir, of.as_str())).await;
+        read.map_err(Error::io(format!("read the route of {instance}")))
+    }
+
+    async fn write(&self, instance: &InstanceId, route: &Route) -> Result<(), Error> {
+        let (dir, path) = (self.dir(), shared::route_path(&self.dir(), instance.as_str()));
+        let text = serde_json::to_vec(route).map_err(|error| Error::io("write a route")(error.into()))?;
+        let failed = Error::io(format!("write {}", path.display()));
+        let write = move || files::make_dir(&shared::routes_dir(&dir)).and_then(|()| files::put(&path, &text));
+        blocking(write).await.map_err(failed)
+    }
+
+    /// Every instance that has a route.
+    pub async fn routes(&self) -> Result<Vec<InstanceId>, Error> {
+        let routes = shared::routes_dir(&self.dir());
+        let failed = Error::io(format!("read {}", routes.display()));
+        let names = blocking(move || files::names(&routes)).await.map_err(failed)?;
+        Ok(names.iter().filter_map(|name| InstanceId::parse(name.strip_suffix(".json")?)).collect())
+    }
+
+    /// Its output.
+    pub fn log(&self) -> &Path {
+        self.process.log()
+    }
+
+    fn dir(&self) -> PathBuf {
+        self.process.dir().to_owned()
+    }
+
+    /// Tells the process how many connections there may be; it goes on as before where that fails.
+    async fn put_limits(&self) {
+        let (path, limits) = (shared::limits_path(&self.dir()), self.limits);
+        let write = move || {
+            let is_there = path.parent().is_some_and(Path::is_dir);
+            if is_there { files::put(&path, &serde_json::to_vec(&limits)?) } else { Ok(()) }
+        };
+        if let Err(error) = blocking(write).await {
+            warn!("cannot write the limits of the endpoint: {error}");
+        }
+    }
+
+    async fn start(&self) -> Result<(), Error> {
+        let logs = self.dir().join("log");
+        let failed = Error::io(format!("create {}", logs.display()));
+        blocking(move || files::make_dir(&logs)).await.map_err(failed)?;
+        self.put_limits().await;
+        self.process.start(&self.command, self.session_wrapper.as_ref(), None).await.map(drop)
+    }
+
+    /// What the process that runs now says of each route; nothing where none runs, or it said nothing yet.
+    async fn statuses(&self) -> BTreeMap<String, RouteStatus> {
+        match self.process.pid() {
+            Some(pid) => self.status(pid).await.map_or_else(BTreeMap::new, |status| status.routes),
+            None => BTreeMap::new(),
+        }
+    }
+
+    /// What the process with that pid said last.
+    async fn status(&self, pid: i32) -> Option<Status> {
+        let dir = self.dir();
+        blocking(move || Ok(status_of(&dir, pid))).await.ok().flatten()
+    }
+
+    /// The same of the process that runs now. Reads a small file.
+    pub fn running_status(&self) -> Option<Status> {
+        status_of(&self.dir(), self.process.pid()?)
+    }
+
+    /// Tells that it ended, and starts it again where it should run.
+    async fn restart(&self) -> Result<(), Error> {
+        if let Process::Exited { quick_exits, .. } = self.process.observed() {
+            for instance in self.routes().await? {
+                self.changes.bump(&instance);
+            }
+            tokio::time::sleep(back_off(quick_exits)).await;
+        }
+        let _changing = self.changing.lock().await;
+        if self.process.pid().is_some() || self.routes().await?.is_empty() {
+            return Ok(());
+        }
+        self.start().await
+    }
+}
+
+/// The order of backends says nothing.
+fn same(status: &RouteStatus, route: &Route) -> bool {
+    let sorted = |backends: &[_]| {
+        let mut backends = backends.to_vec();
+        backends.sort_unstable();
+        backends.dedup();
+        backends
+    };
+    let said = status.public.as_ref().map(|said| &said.public);
+    let no_other = said.is_none() || said == route.public.as_ref();
+    status.listen == route.listen && sorted(&status.backends) == sorted(&route.backends) && no_other
+}
+
+/// Why nothing is known of a public address, where the endpoint process is there.
+fn unresponsive(status: Option<&RouteStatus>) -> Option<String> {
+    status?;
+    let text = "the endpoint process has not reported on the public address yet. If it was started by a release without \
+         public address support, stop the process. cetcd restarts it automatically";
+    Some(text.to_owned())
+}
+
+fn back_off(quick_exits: u32) -> Duration {
+    match quick_exits {
+        // A first quick end may be a kill: connections wait for it.
+        0 | 1 => Duration::ZERO,
+        _ => (Duration::from_millis(50) * 2u32.saturating_pow(quick_exits.min(10))).min(LONGEST_PAUSE),
+    }
+}
+
+async fn keep_asking(endpoint: Weak<Endpoint>) {
+    if let Some(endpoint) = endpoint.upgrade() {
+        // The process may have been started with others.
+        endpoint.put_limits().await;
+    }
+    for round in 0.. {
+        let Some(asked) = endpoint.upgrade() else { return };
+        let pause = asked.ask(round).await;
+        drop(asked);
+        tokio::time::sleep(pause).await;
+    }
+}
+
+async fn keep_running(endpoint: Weak<Endpoint>, ended: Arc<Notify>) {
+    loop {
+        ended.notified().await;
+        let Some(endpoint) = endpoint.upgrade() else { return };
+        if let Err(error) = endpoint.restart().await {
+            warn!("cannot start the endpoint process: {error}");
+            let ended = Arc::clone(&ended);
+            tokio::spawn(async move {
+                tokio::time::sleep(LONGEST_PAUSE).await;
+                ended.notify_one();
+            });
+        }
+    }
+}
+
+impl Drop for Endpoint {
+    fn drop(&mut self) {
+        // Wakes the supervisor, which then finds that there is nothing left to supervise.
+        self.ended.notify_one();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_first_quick_end_costs_no_pause_and_no_number_of_them_a_long_one() {
+        assert_eq!(back_off(0), Duration::ZERO);
+        assert_eq!(back_off(1), Duration::ZERO);
+        assert!(back_off(2) < Duration::from_millis(500));
+        assert_eq!(back_off(u32::MAX), LONGEST_PAUSE);
+    }
+}

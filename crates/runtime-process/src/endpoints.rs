@@ -1,0 +1,109 @@
+//! Endpoints by one process of this machine.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    sync::{Arc, Weak},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use cetcd_core::{InstanceId, internet::PublicAddress};
+use cetcd_endpoint::files::{Limits, RouteStatus};
+use tokio::sync::broadcast;
+
+use super::{
+    CommandLine, Options, addresses::Addresses, changes::Changes, endpoint::Endpoint, logs, member::blocking, spawn,
+};
+use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
+
+/// Serves all endpoints of this machine by one process.
+pub struct ProcessEndpoints {
+    options: Options,
+    addresses: Addresses,
+    changes: Arc<Changes>,
+    pub(super) endpoint: Arc<Endpoint>,
+}
+
+impl ProcessEndpoints {
+    /// Opens the folder and adopts the process where it runs. `command` runs it for [`endpoint_dir`](super::endpoint_dir) of
+    /// the root; nothing is appended to it. Two of them must not work on one folder at a time.
+    pub async fn open(options: Options, command: CommandLine) -> Result<Arc<Self>, Error> {
+        let root = options.open_root().await?;
+        let marked = blocking(spawn::marked).await.map_err(Error::io("list the processes"))?;
+        let changes = Arc::default();
+        let endpoint = Endpoint::new(
+            &root,
+            command,
+            options.session_wrapper.clone(),
+            options.grace,
+            Limits { connections: options.connections },
+            Arc::clone(&options.clock),
+            &changes,
+        );
+        endpoint.supervise(&marked);
+        let (of, log_bytes) = (Arc::downgrade(&endpoint), options.log_bytes);
+        tokio::spawn(logs::keep_small(log_bytes, move || Some(vec![Weak::upgrade(&of)?.log().to_owned()])));
+        let addresses = Addresses::open_at(&root, options.addresses).await?;
+        Ok(Arc::new(Self { addresses, changes, endpoint, options: Options { root, ..options } }))
+    }
+}
+
+#[async_trait]
+impl Endpoints for ProcessEndpoints {
+    async fn place(&self, subnet_id: &str, taken: &BTreeSet<SocketAddr>) -> Result<Placement, Error> {
+        self.addresses.propose(&self.options.networks, subnet_id, taken)
+    }
+
+    async fn place_public(&self, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+        let none = || Error::NoPublicAddress { reason: "set `internet.address` and `internet.ports`".to_owned() };
+        self.options.internet.as_ref().ok_or_else(none)?.propose(taken)
+    }
+
+    async fn ensure(&self, spec: &EndpointSpec) -> Result<(), Error> {
+        self.endpoint.ensure(spec).await
+    }
+
+    async fn pause(&self, instance: &InstanceId, longest: Duration, leaving: Option<SocketAddr>) -> Result<(), Error> {
+        self.endpoint.pause(instance, longest, leaving).await
+    }
+
+    async fn resume(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.endpoint.release(instance).await
+    }
+
+    async fn end_connections(&self, instance: &InstanceId, revocations: u64) -> Result<(), Error> {
+        self.endpoint.end_connections(instance, revocations).await
+    }
+
+    async fn remove(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.endpoint.remove(instance).await
+    }
+
+    async fn observe(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
+        self.endpoint.view(instance).await
+    }
+
+    fn traffic(&self) -> BTreeMap<InstanceId, Traffic> {
+        // A file of a process that is gone says nothing.
+        let status = self.endpoint.running_status().unwrap_or_default();
+        let traffic = |(id, route): (String, RouteStatus)| {
+            let traffic = Traffic {
+                connections: route.connections,
+                limit: route.limit,
+                accepted: route.accepted,
+                too_many: route.refused,
+                no_backend: route.failed,
+                not_allowed: route.public.map_or(0, |public| public.denied),
+                received: route.bytes_in,
+                sent: route.bytes_out,
+            };
+            Some((InstanceId::parse(&id)?, traffic))
+        };
+        status.routes.into_iter().filter_map(traffic).collect()
+    }
+
+    fn changes(&self) -> broadcast::Receiver<InstanceId> {
+        self.changes.subscribe()
+    }
+}

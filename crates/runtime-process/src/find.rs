@@ -1,0 +1,98 @@
+//! Finding members again: by their folders, and by the processes that carry our marker.
+
+use std::{collections::BTreeSet, path::Path, time::Duration};
+
+use cetcd_core::{InstanceId, presence::Doubt};
+use tracing::warn;
+
+use super::{
+    ProcessMembers, files,
+    member::{REMOVING, blocking},
+};
+use cetcd_runtime::Error;
+
+/// How long after a start that was cut short its process is looked for again.
+pub(super) const RECHECK_AFTER: Duration = Duration::from_millis(100);
+
+impl ProcessMembers {
+    /// Every member of which a folder or a process is left.
+    pub(super) async fn find_members(&self, marked: &[cetcd_host::Marked]) -> Result<(), Error> {
+        let dir = self.members_dir();
+        let failed = Error::io(format!("read {}", dir.display()));
+        let at = dir.clone();
+        let mut found = blocking(move || {
+            let mut found = BTreeSet::new();
+            for instance in files::names(&at)?.iter().filter_map(|name| InstanceId::parse(name)) {
+                let of = at.join(instance.as_str());
+                // One folder that cannot be read keeps no other instance from being served: each observation reports it.
+                match folders(&of) {
+                    Ok(ordinals) => found.extend(ordinals.into_iter().map(|ordinal| (instance.clone(), ordinal))),
+                    Err(error) => warn!("cannot find all members of {instance} in {}: {error}", of.display()),
+                }
+            }
+            Ok(found)
+        })
+        .await
+        .map_err(failed)?;
+        found.extend(marked.iter().filter_map(|marked| {
+            let mut names = marked.dir.strip_prefix(&dir).ok()?.iter().map(|name| name.to_str());
+            let member = (InstanceId::parse(names.next()??)?, ordinal(names.next()??)?);
+            let program = self.launcher.program();
+            let ours =
+                names.next().is_none() && !marked.passed_over(&member.0.member_name(member.1), &marked.dir, program);
+            ours.then_some(member)
+        }));
+        self.adopt(found, marked).await
+    }
+
+    /// Finds the processes of members that were not known.
+    async fn adopt(&self, found: BTreeSet<(InstanceId, u32)>, marked: &[cetcd_host::Marked]) -> Result<(), Error> {
+        let members = found.into_iter().map(|(instance, ordinal)| self.member(&instance, ordinal));
+        let unsure: Vec<_> = members.filter(|member| !member.find(marked)).collect();
+        if !unsure.is_empty() {
+            tokio::time::sleep(RECHECK_AFTER).await;
+            let marked = blocking(super::spawn::marked).await.map_err(Error::io("list the processes"))?;
+            for member in unsure {
+                member.find(&marked);
+            }
+        }
+        Ok(())
+    }
+
+    /// Finds members whose folder could not be seen before; answers why others may be missing still.
+    pub(super) async fn find_late(&self, instance: &InstanceId) -> Result<Option<Doubt>, Error> {
+        let dir = self.members_dir().join(instance.as_str());
+        let at = dir.clone();
+        let listed = match blocking(move || files::names(&at)).await {
+            Ok(names) => names,
+            Err(error) => return Ok(Some(Doubt::unreadable(dir, &error))),
+        };
+        let is_new = |ordinal: &u32| !self.members().contains_key(&(instance.clone(), *ordinal));
+        let late: BTreeSet<_> = listed
+            .iter()
+            .filter_map(|name| ordinal(name))
+            .filter(is_new)
+            .map(|ordinal| (instance.clone(), ordinal))
+            .collect();
+        if !late.is_empty() {
+            let marked = blocking(super::spawn::marked).await.map_err(Error::io("list the processes"))?;
+            self.adopt(late, &marked).await?;
+        }
+        Ok(None)
+    }
+}
+
+/// The ordinals of the members that have a folder in `of`, once what was half removed is gone.
+fn folders(of: &Path) -> std::io::Result<Vec<u32>> {
+    let names = files::names(of)?;
+    for name in names.iter().filter(|name| name.starts_with(REMOVING)) {
+        files::remove_tree(&of.join(name))?;
+    }
+    files::remove_empty_dir(of)?;
+    Ok(names.iter().filter_map(|name| ordinal(name)).collect())
+}
+
+/// The name of a member's folder, as it is written and in no other form.
+fn ordinal(name: &str) -> Option<u32> {
+    name.parse().ok().filter(|ordinal: &u32| ordinal.to_string() == name)
+}

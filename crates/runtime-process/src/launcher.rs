@@ -1,0 +1,70 @@
+//! What the process runtime has to know of etcd.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+};
+
+use async_trait::async_trait;
+use cetcd_core::{
+    InstanceId,
+    member::{MemberPaths, MemberSpec},
+    observed::MemberData,
+};
+
+use cetcd_runtime::{NewData, PlainSnapshot};
+
+/// The knowledge of etcd's flags, files and tools, kept out of the runtime.
+#[async_trait]
+pub trait Launcher: Send + Sync + 'static {
+    /// The binary and its arguments, or in words why there is none.
+    fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, String>;
+
+    /// Raised by a release that starts members otherwise with the same specification. Those that an earlier one started
+    /// before there was this count have 1.
+    fn revision(&self) -> u32 {
+        1
+    }
+
+    /// What the program is called that runs members, whichever its version; empty where any may. A process of another
+    /// name is never taken for a member.
+    fn program(&self) -> &'static str {
+        ""
+    }
+
+    /// Reads the data directory of a member that does not run, or to which nothing is written. Blocks.
+    fn examine(&self, _data: &Path) -> io::Result<MemberData> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    /// Ends what still works on data of `instance` beside its members, and removes its files. Blocks until that is done.
+    fn end_jobs(&self, _instance: &InstanceId) -> io::Result<()> {
+        Ok(())
+    }
+
+    /// Makes data directories of a snapshot, each at its path, where nothing is. None is there before all are whole. In words
+    /// why that cannot be done.
+    async fn make_data(&self, _from: &PlainSnapshot, _members: Vec<MemberToMake>) -> Result<(), String> {
+        Err("this runtime cannot restore member data from snapshots".to_owned())
+    }
+}
+
+/// A member whose data directory is to be made.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct MemberToMake {
+    /// Its name.
+    pub name: String,
+    /// What it is to know of its cluster.
+    pub new: NewData,
+    /// Its data directory.
+    pub data: PathBuf,
+}
+
+/// A binary and its arguments.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CommandLine {
+    /// The binary.
+    pub program: PathBuf,
+    /// Its arguments.
+    pub arguments: Vec<String>,
+}

@@ -1,0 +1,130 @@
+//! Members and the endpoint as processes of this machine, which outlive this program: [`ProcessMembers`] and
+//! [`ProcessEndpoints`], each with folders of its own in one root.
+//!
+//! ```text
+//! root/address-block                         the B of 127.B.0.0/16
+//! root/members/{instance}/{ordinal}/         data/ tls/ log/ process.json limits.json
+//! root/snapshots/{instance}/                 taken before upgrades
+//! root/aside/{instance}/{label}-{ordinal}/   data in quarantine: no member starts from it any more
+//! root/replaced/{instance}/{token}/          what a restore replaced, by ordinal
+//! root/endpoint/                             routes/ status.json lock log/ process.json
+//! ```
+//!
+//! A process is known by its pid, its start time and the machine's boot, which `process.json` holds, and else
+//! by the marker in its environment. The next runtime that opens adopts it. Dropping the runtime ends
+//! nothing.
+
+mod addresses;
+mod certificates;
+mod cgroup;
+mod changes;
+mod disks;
+mod endpoint;
+mod endpoints;
+mod files;
+mod find;
+mod folder;
+mod handle;
+mod heartbeat;
+mod identity;
+mod launcher;
+mod logs;
+mod member;
+mod members;
+mod quarantine;
+mod record;
+mod replace;
+mod services;
+mod spawn;
+mod supervised;
+
+#[cfg(test)]
+mod tests;
+
+use std::{
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use cetcd_core::{Clock, clock::SystemClock, instance::Resources, network::Networks};
+
+use self::member::blocking;
+pub use self::{
+    addresses::{AddressMode, PublicRange},
+    disks::{Place, measure},
+    endpoint::endpoint_dir,
+    endpoints::ProcessEndpoints,
+    folder::Files,
+    launcher::{CommandLine, Launcher, MemberToMake},
+    logs::keep_small,
+    members::ProcessMembers,
+    services::{ServiceOptions, Services, hold, ports_at},
+    spawn::exec_session,
+};
+use cetcd_runtime::Error;
+
+/// How members and the endpoint are run as processes.
+#[derive(Clone)]
+pub struct Options {
+    /// Its folder; made (0700) where it does not exist.
+    pub root: PathBuf,
+    /// The subnets, which map to addresses by their order.
+    pub networks: Networks,
+    /// Stands before every command that is started: it makes a session of its own by [`exec_session`]. Where
+    /// absent a process only leaves our process group.
+    pub session_wrapper: Option<CommandLine>,
+    /// How addresses are given out.
+    pub addresses: AddressMode,
+    /// Where instances can be reached from outside; nowhere where absent.
+    pub internet: Option<PublicRange>,
+    /// How long a process that was asked to end may take before it is killed.
+    pub grace: Duration,
+    /// Connections of clients to one instance at a time.
+    pub connections: usize,
+    /// Limits of members whose specification has none.
+    pub default_resources: Option<Resources>,
+    /// Tells when a process started and ended.
+    pub clock: Arc<dyn Clock>,
+    /// A log larger than this, in bytes, is rotated; three old ones are kept.
+    pub log_bytes: u64,
+    /// Where control groups are mounted.
+    pub cgroup_root: PathBuf,
+    /// Whether limits are enforced here; in a pod Kubernetes does that.
+    pub enforces_limits: bool,
+}
+
+impl Options {
+    /// The defaults beside what has none.
+    pub fn new(root: impl Into<PathBuf>, networks: Networks) -> Self {
+        Self {
+            root: root.into(),
+            networks,
+            session_wrapper: None,
+            addresses: AddressMode::Auto,
+            internet: None,
+            grace: Duration::from_secs(10),
+            connections: 4096,
+            default_resources: None,
+            clock: Arc::new(SystemClock),
+            log_bytes: 16 * 1024 * 1024,
+            cgroup_root: PathBuf::from("/sys/fs/cgroup"),
+            enforces_limits: true,
+        }
+    }
+}
+
+/// The folder of all members, `{instance}/{ordinal}/`, within a runtime's root.
+pub fn members_dir(root: &Path) -> PathBuf {
+    root.join("members")
+}
+
+impl Options {
+    /// Makes its folder and answers it. Absolute and not canonical: the endpoint's command line was made from the same path.
+    async fn open_root(&self) -> Result<PathBuf, Error> {
+        let given = self.root.clone();
+        let failed = Error::io(format!("open {}", given.display()));
+        let make = move || std::path::absolute(given).and_then(|root| files::make_dir(&root).map(|()| root));
+        blocking(make).await.map_err(failed)
+    }
+}

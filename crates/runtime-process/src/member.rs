@@ -1,0 +1,460 @@
+//! One member: its folder, its files, its process, its limits.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::{
+        Arc, Mutex, PoisonError,
+        atomic::{AtomicU32, Ordering},
+    },
+    time::Duration,
+};
+
+use cetcd_core::{
+    Clock, InstanceId,
+    certificates::Validity,
+    instance::Resources,
+    member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
+    observed::Process,
+    presence::{Doubt, Presence},
+};
+use cetcd_host::files::write_atomically;
+use tokio::time::Instant;
+use tracing::warn;
+
+use super::{
+    CommandLine, Launcher,
+    certificates::ParsedCertificates,
+    cgroup::{Cgroups, Limits},
+    changes::Changes,
+    files, logs, quarantine, replace,
+    supervised::Supervised,
+};
+use cetcd_runtime::{Error, Fingerprint, MemberView};
+
+/// How often it is checked whether a member that ends still listens.
+const POLL_EVERY: Duration = Duration::from_millis(5);
+/// So many observations in a row must have seen no port: a request may still be under way where one observation missed it.
+const CLOSED_AFTER: u32 = 2;
+/// How long a measurement of the disk is good for.
+const MEASURED_EVERY: Duration = Duration::from_secs(10);
+
+/// A member of which anything may be left.
+pub struct Member {
+    name: String,
+    ordinal: u32,
+    process: Arc<Supervised>,
+    /// Held by whatever changes the member; true once it was removed.
+    pub gone: tokio::sync::Mutex<bool>,
+    limits: Mutex<Limits>,
+    certificates: Arc<Mutex<ParsedCertificates>>,
+    measured: tokio::sync::Mutex<Option<(Instant, u64)>>,
+    /// By which of the launcher's revisions this service started it; 0 where an earlier run of the service did.
+    launched: AtomicU32,
+}
+
+/// What a start needs beside the specification.
+pub struct Tools<'a> {
+    /// Makes the command line.
+    pub launcher: &'a dyn Launcher,
+    /// Makes the session.
+    pub session_wrapper: Option<&'a CommandLine>,
+    /// Enforces limits.
+    pub cgroups: Option<&'a Arc<Cgroups>>,
+    /// Limits where the specification has none.
+    pub default_resources: Option<Resources>,
+}
+
+impl Member {
+    /// The member whose folder is `dir` and that runs `program`, as nothing is known of it.
+    pub fn new(
+        instance: &InstanceId,
+        ordinal: u32,
+        dir: PathBuf,
+        program: &str,
+        clock: Arc<dyn Clock>,
+        changes: &Arc<Changes>,
+    ) -> Arc<Self> {
+        let name = instance.member_name(ordinal);
+        let (changes, of) = (Arc::clone(changes), instance.clone());
+        let log = dir.join("log").join("etcd.log");
+        let limits = std::fs::read(limits_path(&dir)).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        Arc::new(Self {
+            process: Supervised::new(name.clone(), program.to_owned(), dir, log, clock, move || changes.bump(&of)),
+            name,
+            ordinal,
+            gone: tokio::sync::Mutex::new(false),
+            limits: Mutex::new(limits.unwrap_or_default()),
+            certificates: Arc::default(),
+            measured: tokio::sync::Mutex::new(None),
+            launched: AtomicU32::new(0),
+        })
+    }
+
+    /// Finds its process after this program's start; false where it is worth a second observation.
+    pub fn find(&self, marked: &[cetcd_host::Marked]) -> bool {
+        self.process.find(marked)
+    }
+
+    /// Its output.
+    pub fn log(&self) -> &Path {
+        self.process.log()
+    }
+
+    /// Its folder.
+    pub fn dir(&self) -> &Path {
+        self.process.dir()
+    }
+
+    /// Writes its files and sees to it that its process runs. The caller holds `gone`.
+    pub async fn ensure(&self, spec: &MemberSpec, tools: &Tools<'_>) -> Result<(), Error> {
+        let paths = paths(self.dir());
+        if matches!(spec.start, Start::Existing | Start::Forced) && self.process.pid().is_none() {
+            let data = data(&paths.data);
+            match blocking(move || Ok(files::presence(&data)))
+                .await
+                .unwrap_or_else(|error| unknown(&paths.data, &error))
+            {
+                Presence::Present => {}
+                Presence::Absent => return Err(Error::NoData { member: self.name.clone() }),
+                Presence::Unknown(doubt) => return Err(Error::Unreadable { member: self.name.clone(), doubt }),
+            }
+        }
+        let (dir, to_write, certificates) = (self.dir().to_owned(), paths.clone(), spec.certificates.clone());
+        let write = move || {
+            files::make_dir(&dir)?;
+            files::make_dir(&dir.join("log"))?;
+            files::make_dir(&dir.join("tls"))?;
+            files::make_dir(&to_write.data)?;
+            put_or_remove(&to_write.ca, certificates.ca.as_bytes())?;
+            put_or_remove(&to_write.peer_ca, certificates.peer_ca.as_bytes())?;
+            put_shown(&to_write, &certificates)
+        };
+        blocking(write).await.map_err(Error::io(format!(
+            "write the files of {} in {}",
+            self.name,
+            self.dir().display()
+        )))?;
+        let command = tools
+            .launcher
+            .command(spec, &paths)
+            .map_err(|reason| Error::Command { member: self.name.clone(), reason })?;
+        if self.process.pid().is_none() {
+            // Before the start: what runs was started with this or with something older, never newer.
+            let (path, line) = (started_with_path(self.dir()), spec.line());
+            let failed = Error::io(format!("write {}", path.display()));
+            let write = move || {
+                // A full disk must not keep a member down that is started as before.
+                let is_there = std::fs::read(&path).is_ok_and(|present| present == line.as_bytes());
+                if !is_there {
+                    write_atomically(&path, line.as_bytes(), false)?;
+                }
+                Ok(is_there)
+            };
+            if !blocking(write).await.map_err(failed)? {
+                self.process.forget_quick_exits();
+            }
+            self.note_revision(tools.launcher.revision()).await;
+        }
+        let resources = spec.run.resources.or(tools.default_resources);
+        let cpu = resources.map(|resources| resources.cpu);
+        let pid = self.process.start(&command, tools.session_wrapper, cpu).await?;
+        if let (Some(pid), Some(resources), Some(cgroups)) = (pid, resources, tools.cgroups) {
+            self.limit(pid, resources, cgroups).await;
+        }
+        Ok(())
+    }
+
+    /// Records by which of the launcher's revisions it is started. A full disk must not keep it down: then only this process
+    /// knows.
+    async fn note_revision(&self, revision: u32) {
+        self.launched.store(revision, Ordering::Relaxed);
+        let path = revision_path(self.dir());
+        let noted = blocking(move || {
+            if launched(&path) == revision {
+                return Ok(());
+            }
+            write_atomically(&path, revision.to_string().as_bytes(), false)
+        });
+        if let Err(error) = noted.await {
+            warn!(member = self.name, %error, "cannot save which configuration the member was started with; starting it anyway");
+        }
+    }
+
+    /// Replaces the certificates that it presents and refuses, where it has files at all. The caller holds `gone`.
+    pub async fn put_certificates(&self, certificates: &MemberCertificates) -> Result<(), Error> {
+        let (paths, certificates) = (paths(self.dir()), certificates.clone());
+        let failed = Error::io(format!("write the certificates of {} in {}", self.name, self.dir().display()));
+        let write = move || {
+            if !paths.ca.parent().is_some_and(Path::is_dir) {
+                return Ok(());
+            }
+            put_shown(&paths, &certificates)
+        };
+        blocking(write).await.map_err(failed)
+    }
+
+    async fn limit(&self, pid: i32, resources: Resources, cgroups: &Arc<Cgroups>) {
+        let (cgroups, name, path) = (Arc::clone(cgroups), self.name.clone(), limits_path(self.dir()));
+        let limited = blocking(move || {
+            let remember = |limits: &Limits| write_atomically(&path, &serde_json::to_vec(limits)?, false);
+            let limits = cgroups.limit(&name, pid, resources, remember);
+            remember(&limits).map(|()| limits)
+        });
+        let limits = limited.await.unwrap_or_else(|error| Limits {
+            groups: Vec::new(),
+            unlimited: Some(format!("cannot save the paths of the member's cgroups to disk: {error}")),
+        });
+        let mut known = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(reason) = limits.unlimited.as_ref().filter(|reason| known.unlimited.as_ref() != Some(*reason)) {
+            warn!(member = self.name, "running without resource limits: {reason}");
+        }
+        *known = limits;
+    }
+
+    /// A place for new data. The caller holds `gone`.
+    pub async fn prepare_data(&self) -> Result<PathBuf, Error> {
+        let dir = self.dir().to_owned();
+        let failed = Error::io(format!("prepare a new data directory in {}", dir.display()));
+        blocking(move || replace::prepare(&dir)).await.map_err(failed)
+    }
+
+    /// Puts what was made there in the place of its data, which goes to `quarantined`. The caller holds `gone`.
+    pub async fn replace_data(&self, quarantined: PathBuf, token: &str) -> Result<(), Error> {
+        if self.process.pid().is_some() {
+            return Err(Error::StillRunning { member: self.name.clone() });
+        }
+        // How it ran with the former data says nothing about this. First, so that a crash leaves no new data that seems to
+        // have been used.
+        self.process.forget();
+        let (dir, ordinal, token) = (self.dir().to_owned(), self.ordinal, token.to_owned());
+        let failed = Error::io(format!("replace the data of {} in {}", self.name, dir.display()));
+        blocking(move || replace::swap(&dir, &quarantined, ordinal, &token)).await.map_err(failed)
+    }
+
+    /// Ends its process. The caller holds `gone`.
+    ///
+    /// etcd closes the port for its peers last, after its data. Then it waits up to a second for their connections to become
+    /// idle, which changes nothing, and would keep a cluster of one away from its clients for so much longer.
+    pub async fn stop(&self, grace: Duration) -> Result<(), Error> {
+        let Some(pid) = self.process.pid() else { return self.process.stop(grace).await };
+        let listens = async || blocking(move || cetcd_host::listens(pid)).await;
+        if !matches!(listens().await, Ok(true)) {
+            return self.process.stop(grace).await;
+        }
+        let closed = async {
+            let mut observations = 0;
+            while observations < CLOSED_AFTER {
+                tokio::time::sleep(POLL_EVERY).await;
+                observations = if matches!(listens().await, Ok(false)) { observations + 1 } else { 0 };
+            }
+        };
+        self.process.stop_once(grace, closed).await
+    }
+
+    /// Removes all that it left. The caller holds `gone`.
+    pub async fn remove(&self, cgroups: &Arc<Cgroups>) -> Result<(), Error> {
+        if self.process.pid().is_some() {
+            return Err(Error::StillRunning { member: self.name.clone() });
+        }
+        let dir = self.dir().to_owned();
+        let limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let (cgroups, ordinal) = (Arc::clone(cgroups), self.ordinal);
+        let failed = Error::io(format!("remove {}", dir.display()));
+        blocking(move || {
+            cgroups.remove(&limits)?;
+            // Renamed first: what a crash leaves half removed is never taken for a member.
+            let Some(parent) = dir.parent() else { return Ok(()) };
+            let quarantined = parent.join(format!("{REMOVING}{ordinal}"));
+            files::remove_tree(&quarantined)?;
+            files::absent_is_fine(std::fs::rename(&dir, &quarantined))?;
+            files::remove_tree(&quarantined)?;
+            files::remove_empty_dir(parent)
+        })
+        .await
+        .map_err(failed)
+    }
+
+    /// Moves its data to `folder`. The caller holds `gone`.
+    pub async fn quarantine(&self, folder: PathBuf, label: &str) -> Result<(), Error> {
+        if self.process.pid().is_some() {
+            return Err(Error::StillRunning { member: self.name.clone() });
+        }
+        let (data, name) = (paths(self.dir()).data, format!("{label}-{}", self.ordinal));
+        let failed = Error::io(format!("move {} to {}", data.display(), folder.display()));
+        blocking(move || quarantine::put(&data, &folder, &name)).await.map_err(failed)
+    }
+
+    /// One observation of it. `revision` is what it would be started with now.
+    pub async fn view(&self, revision: u32) -> MemberView {
+        let disk_bytes = self.disk_bytes().await;
+        let dir = self.dir().to_owned();
+        let at = paths(&dir).data;
+        let certificates = Arc::clone(&self.certificates);
+        let observed =
+            blocking(move || Ok(observe(&dir, &mut certificates.lock().unwrap_or_else(PoisonError::into_inner)))).await;
+        let OnDisk { data, restored, started_with, launched, doubt, presents, trusted } =
+            observed.unwrap_or_else(|error| OnDisk {
+                data: unknown(&at, &error),
+                restored: None,
+                started_with: None,
+                launched: u32::MAX,
+                doubt: None,
+                presents: None,
+                trusted: None,
+            });
+        let noted = self.launched.load(Ordering::Relaxed);
+        let launched = if noted == 0 { launched } else { noted };
+        let (print, validity) = presents.unzip();
+        let process = self.process.observed();
+        let last_words = if matches!(process, Process::Exited { .. }) {
+            let log = self.log().to_owned();
+            blocking(move || Ok(logs::tail(&log, LAST_WORDS))).await.ok()
+        } else {
+            None
+        };
+        let limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
+        MemberView {
+            ordinal: self.ordinal,
+            process,
+            data,
+            restored,
+            outdated: launched < revision,
+            started_with,
+            doubt,
+            presents: print,
+            shown: validity.flatten(),
+            trusted,
+            disk_bytes,
+            unlimited: limits.unlimited.clone(),
+            last_words,
+        }
+    }
+
+    async fn disk_bytes(&self) -> u64 {
+        let mut measured = self.measured.lock().await;
+        if let Some((at, bytes)) = *measured
+            && at.elapsed() < MEASURED_EVERY
+        {
+            return bytes;
+        }
+        let data = paths(self.dir()).data;
+        let bytes = blocking(move || Ok(files::disk_bytes(&data))).await.unwrap_or_default();
+        *measured = Some((Instant::now(), bytes));
+        bytes
+    }
+}
+
+/// So many lines of its output tell why it ended: a panic comes with its stack.
+const LAST_WORDS: usize = 80;
+
+/// What the name of a member's folder begins with while it is removed.
+pub const REMOVING: &str = ".removing-";
+
+/// Where a member's files are within its folder.
+pub fn paths(dir: &Path) -> MemberPaths {
+    let tls = dir.join("tls");
+    MemberPaths {
+        data: dir.join("data"),
+        ca: tls.join("ca.crt"),
+        peer_ca: tls.join("peer-ca.crt"),
+        server_cert: tls.join("server.crt"),
+        server_key: tls.join("server.key"),
+        peer_cert: tls.join("peer.crt"),
+        peer_key: tls.join("peer.key"),
+        revoked: tls.join("revoked.crl"),
+    }
+}
+
+/// What one observation found in a member's folder.
+struct OnDisk {
+    data: Presence,
+    restored: Option<String>,
+    started_with: Option<String>,
+    launched: u32,
+    doubt: Option<Doubt>,
+    presents: Option<(Fingerprint, Option<Validity>)>,
+    trusted: Option<Validity>,
+}
+
+fn observe(dir: &Path, certificates: &mut ParsedCertificates) -> OnDisk {
+    let (paths, started_with) = (paths(dir), started_with_path(dir));
+    // Whose data cannot be read whole is as unknown as whose folder cannot.
+    let (restored, unread) = text(replace::made_by(&paths.data), &paths.data);
+    let data = match (files::presence(&data(&paths.data)), unread) {
+        (Presence::Present, Some(doubt)) => Presence::Unknown(doubt),
+        (data, _) => data,
+    };
+    let (line, doubt) = text(files::read_if_there(&started_with), &started_with);
+    let launched = launched(&revision_path(dir));
+    OnDisk {
+        data,
+        restored,
+        started_with: line,
+        launched,
+        doubt,
+        presents: certificates.presented(&paths).ok(),
+        trusted: certificates.trusted(&paths),
+    }
+}
+
+/// What was read, or why it is not known.
+fn text(read: io::Result<Option<String>>, path: &Path) -> (Option<String>, Option<Doubt>) {
+    match read {
+        Ok(text) => (text, None),
+        Err(error) => (None, Some(Doubt::unreadable(path, &error))),
+    }
+}
+
+fn unknown(path: &Path, error: &io::Error) -> Presence {
+    Presence::Unknown(Doubt::unreadable(path, error))
+}
+
+/// What a data directory holds once etcd has made its data there.
+fn data(dir: &Path) -> PathBuf {
+    dir.join("member")
+}
+
+fn started_with_path(dir: &Path) -> PathBuf {
+    dir.join("started-with")
+}
+
+/// By which of the launcher's revisions a member was started: 1 before that was kept. Where that cannot be read, no
+/// member is restarted for it.
+fn launched(path: &Path) -> u32 {
+    match files::read_if_there(path) {
+        Ok(text) => text.map_or(1, |text| text.trim().parse().unwrap_or(u32::MAX)),
+        Err(_) => u32::MAX,
+    }
+}
+
+/// Where it is kept by which of the launcher's revisions a member was started.
+fn revision_path(dir: &Path) -> PathBuf {
+    dir.join("started-by-revision")
+}
+
+fn limits_path(dir: &Path) -> PathBuf {
+    dir.join("limits.json")
+}
+
+/// The list of refused certificates comes first: a full disk must not let them in.
+fn put_shown(paths: &MemberPaths, certificates: &MemberCertificates) -> io::Result<()> {
+    put_or_remove(&paths.revoked, &certificates.revoked)?;
+    put_pair(&paths.server_cert, &paths.server_key, &certificates.server)?;
+    put_pair(&paths.peer_cert, &paths.peer_key, &certificates.peer)
+}
+
+/// The key first: a certificate without its key serves no one, an unused key does no harm.
+fn put_pair(cert: &Path, key: &Path, pair: &KeyPair) -> io::Result<()> {
+    put_or_remove(key, pair.key.as_bytes())?;
+    put_or_remove(cert, pair.cert.as_bytes())
+}
+
+fn put_or_remove(path: &Path, bytes: &[u8]) -> io::Result<()> {
+    if bytes.is_empty() { files::remove(path) } else { files::put(path, bytes) }
+}
+
+/// Does what may block off the threads that must not.
+pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> io::Result<T> + Send + 'static) -> io::Result<T> {
+    tokio::task::spawn_blocking(work).await.map_err(io::Error::from).flatten()
+}

@@ -1,0 +1,262 @@
+//! Members as processes of this machine.
+
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::SocketAddr,
+    path::PathBuf,
+    sync::{Arc, Mutex, MutexGuard, PoisonError, Weak},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use cetcd_core::{
+    InstanceId,
+    disk::Disk,
+    member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    observed::MemberData,
+};
+use tokio::sync::broadcast;
+
+use super::{
+    Launcher, MemberToMake, Options,
+    addresses::Addresses,
+    cgroup::Cgroups,
+    changes::Changes,
+    disks::{Place, measure},
+    files, logs,
+    member::{self, Member, Tools, blocking},
+    members_dir, quarantine, spawn,
+};
+use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
+
+/// Runs members as processes of this machine.
+pub struct ProcessMembers {
+    pub(super) options: Options,
+    pub(super) launcher: Arc<dyn Launcher>,
+    addresses: Addresses,
+    cgroups: Arc<Cgroups>,
+    changes: Arc<Changes>,
+    members: Mutex<BTreeMap<(InstanceId, u32), Arc<Member>>>,
+}
+
+impl ProcessMembers {
+    /// Opens the folder and adopts the members that run. Two of them must not work on one folder at a time.
+    pub async fn open(options: Options, launcher: Arc<dyn Launcher>) -> Result<Arc<Self>, Error> {
+        let root = options.open_root().await?;
+        let marked = blocking(spawn::marked).await.map_err(Error::io("list the processes"))?;
+        let members = Arc::new(Self {
+            addresses: Addresses::open_at(&root, options.addresses).await?,
+            cgroups: Arc::new(Cgroups::new(&options.cgroup_root, &root)),
+            changes: Arc::default(),
+            members: Mutex::default(),
+            launcher,
+            options: Options { root, ..options },
+        });
+        members.find_members(&marked).await?;
+        let (of, log_bytes) = (Arc::downgrade(&members), members.options.log_bytes);
+        tokio::spawn(logs::keep_small(log_bytes, move || Some(Weak::upgrade(&of)?.logs())));
+        Ok(members)
+    }
+
+    pub(super) fn member(&self, instance: &InstanceId, ordinal: u32) -> Arc<Member> {
+        let mut members = self.members();
+        let member = members.entry((instance.clone(), ordinal)).or_insert_with(|| {
+            let dir = self.members_dir().join(instance.as_str()).join(ordinal.to_string());
+            let program = self.launcher.program();
+            Member::new(instance, ordinal, dir, program, Arc::clone(&self.options.clock), &self.changes)
+        });
+        Arc::clone(member)
+    }
+
+    fn known(&self, instance: &InstanceId) -> Vec<Arc<Member>> {
+        let members = self.members();
+        members.range((instance.clone(), 0)..=(instance.clone(), u32::MAX)).map(|(_, member)| member.clone()).collect()
+    }
+
+    pub(super) fn members(&self) -> MutexGuard<'_, BTreeMap<(InstanceId, u32), Arc<Member>>> {
+        self.members.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Where data is kept that a restore replaced.
+    fn replaced_dir(&self, instance: &InstanceId) -> PathBuf {
+        self.options.root.join("replaced").join(instance.as_str())
+    }
+
+    /// Where an earlier release kept snapshots from before upgrades.
+    fn snapshots_dir(&self, instance: &InstanceId) -> PathBuf {
+        self.options.root.join("snapshots").join(instance.as_str())
+    }
+
+    /// Where data of members is kept that no member starts from any more.
+    fn quarantine_dir(&self, instance: &InstanceId) -> PathBuf {
+        quarantine::folder(&self.options.root, instance)
+    }
+
+    pub(super) fn members_dir(&self) -> PathBuf {
+        members_dir(&self.options.root)
+    }
+
+    /// A place beside the member's data at which nothing is.
+    async fn make_room(&self, instance: &InstanceId, ordinal: u32) -> Result<PathBuf, Error> {
+        loop {
+            let member = self.member(instance, ordinal);
+            let gone = member.gone.lock().await;
+            if !*gone {
+                return member.prepare_data().await;
+            }
+        }
+    }
+
+    fn logs(&self) -> Vec<PathBuf> {
+        self.members().values().map(|member| member.log().to_owned()).collect()
+    }
+}
+
+#[async_trait]
+impl Members for ProcessMembers {
+    async fn place(
+        &self,
+        _instance: &InstanceId,
+        _ordinal: u32,
+        subnet_id: &str,
+        taken: &BTreeSet<SocketAddr>,
+    ) -> Result<Placement, Error> {
+        self.addresses.propose(&self.options.networks, subnet_id, taken)
+    }
+
+    async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error> {
+        let tools = Tools {
+            launcher: self.launcher.as_ref(),
+            session_wrapper: self.options.session_wrapper.as_ref(),
+            cgroups: self.options.enforces_limits.then_some(&self.cgroups),
+            default_resources: self.options.default_resources,
+        };
+        loop {
+            let member = self.member(&spec.instance, spec.ordinal);
+            let gone = member.gone.lock().await;
+            // Removed while we waited: what is made now is another.
+            if !*gone {
+                return member.ensure(spec, &tools).await;
+            }
+        }
+    }
+
+    async fn put_certificates(
+        &self,
+        instance: &InstanceId,
+        ordinal: u32,
+        certificates: &MemberCertificates,
+    ) -> Result<(), Error> {
+        let Some(member) = self.members().get(&(instance.clone(), ordinal)).cloned() else { return Ok(()) };
+        let gone = member.gone.lock().await;
+        if *gone { Ok(()) } else { member.put_certificates(certificates).await }
+    }
+
+    async fn stop(&self, instance: &InstanceId, ordinal: u32, stop: Stop) -> Result<(), Error> {
+        let Some(member) = self.members().get(&(instance.clone(), ordinal)).cloned() else { return Ok(()) };
+        let _changing = member.gone.lock().await;
+        member
+            .stop(match stop {
+                Stop::Gracefully => self.options.grace,
+                Stop::AtOnce => Duration::ZERO,
+            })
+            .await
+    }
+
+    async fn remove(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        // Also where none is known: something of it may be on disk.
+        let member = self.member(instance, ordinal);
+        let mut gone = member.gone.lock().await;
+        if *gone {
+            return Ok(());
+        }
+        member.remove(&self.cgroups).await?;
+        *gone = true;
+        self.members().remove(&(instance.clone(), ordinal));
+        Ok(())
+    }
+
+    async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {
+        let data = member::paths(&self.members_dir().join(instance.as_str()).join(ordinal.to_string())).data;
+        let failed = Error::io(format!("read {}", data.display()));
+        let launcher = Arc::clone(&self.launcher);
+        blocking(move || launcher.examine(&data)).await.map_err(failed)
+    }
+
+    async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
+        let Some(member) = self.members().get(&(instance.clone(), ordinal)).cloned() else {
+            return Ok(LogPage::default());
+        };
+        let failed = Error::io(format!("read {}", member.log().display()));
+        blocking(move || logs::page(member.log(), range)).await.map_err(failed)
+    }
+
+    async fn quarantine(&self, instance: &InstanceId, ordinal: u32, label: &str) -> Result<(), Error> {
+        let Some(member) = self.members().get(&(instance.clone(), ordinal)).cloned() else { return Ok(()) };
+        let _changing = member.gone.lock().await;
+        member.quarantine(self.quarantine_dir(instance), label).await
+    }
+
+    async fn drop_quarantined(&self, instance: &InstanceId, name: &str) -> Result<(), Error> {
+        let (folder, name) = (self.quarantine_dir(instance), name.to_owned());
+        let failed = Error::io(format!("remove {name} from {}", folder.display()));
+        blocking(move || quarantine::remove(&folder, &name)).await.map_err(failed)
+    }
+
+    async fn make_data(&self, instance: &InstanceId, from: &PlainSnapshot, members: &[NewData]) -> Result<(), Error> {
+        let mut to_make = Vec::with_capacity(members.len());
+        for new in members {
+            let (name, data) = (instance.member_name(new.ordinal), self.make_room(instance, new.ordinal).await?);
+            to_make.push(MemberToMake { name, new: new.clone(), data });
+        }
+        let made = self.launcher.make_data(from, to_make).await;
+        made.map_err(|reason| Error::Data { instance: instance.clone(), reason })
+    }
+
+    async fn swap_data(&self, instance: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error> {
+        loop {
+            let member = self.member(instance, ordinal);
+            let gone = member.gone.lock().await;
+            if !*gone {
+                return member.replace_data(self.replaced_dir(instance), token).await;
+            }
+        }
+    }
+
+    async fn drop_replaced(&self, instance: &InstanceId) -> Result<(), Error> {
+        let dir = self.replaced_dir(instance);
+        let failed = Error::io(format!("remove {}", dir.display()));
+        blocking(move || files::remove_tree(&dir)).await.map_err(failed)
+    }
+
+    async fn observe(&self, instance: &InstanceId) -> Result<MembersView, Error> {
+        let unlisted = self.find_late(instance).await?;
+        let mut members = Vec::new();
+        for member in self.known(instance) {
+            members.push(member.view(self.launcher.revision()).await);
+        }
+        let (folder, root) = (self.quarantine_dir(instance), self.options.root.clone());
+        let quarantine = blocking(move || Ok(quarantine::kept(&folder, &root))).await;
+        let quarantine = quarantine.map_err(Error::io("read the quarantine"))?;
+        Ok(MembersView { members, unlisted, quarantine })
+    }
+
+    async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
+        let (launcher, id) = (Arc::clone(&self.launcher), instance.clone());
+        blocking(move || launcher.end_jobs(&id)).await.map_err(Error::io(format!("stop the jobs of {instance}")))?;
+        for dir in [self.snapshots_dir(instance), self.quarantine_dir(instance)] {
+            let failed = Error::io(format!("remove {}", dir.display()));
+            blocking(move || files::remove_tree(&dir)).await.map_err(failed)?;
+        }
+        self.drop_replaced(instance).await
+    }
+
+    async fn disks(&self) -> Result<Vec<Disk>, Error> {
+        let data = Place { holds: "data", path: self.options.root.clone(), may_be_read_only: false };
+        blocking(move || Ok(measure(&[data]))).await.map_err(Error::io("measure the disks"))
+    }
+
+    fn changes(&self) -> broadcast::Receiver<InstanceId> {
+        self.changes.subscribe()
+    }
+}

@@ -1,0 +1,163 @@
+//! A member's data in the place of which other data is put: made beside it, swapped by renaming, the old kept.
+
+use std::{
+    fs::{self, File},
+    io,
+    path::{Path, PathBuf},
+};
+
+use cetcd_host::files::write_atomically;
+
+use super::files;
+
+/// What new data is called within a member's folder until it takes its place.
+const MAKING: &str = "data.making";
+
+/// What the name of a folder begins with in which data is made, and which a crash leaves.
+const HALF_MADE: &str = ".restoring-";
+
+/// Holds, within a data directory that a restore made, the token of the cluster that it is of. etcd leaves alone what it
+/// does not know there.
+const MADE_BY: &str = "restored-by";
+
+/// Makes room beside the data in `dir` for new data; answers its path, at which nothing is.
+pub fn prepare(dir: &Path) -> io::Result<PathBuf> {
+    files::make_dir(dir)?;
+    let making = dir.join(MAKING);
+    files::remove_tree(&making)?;
+    for name in files::names(dir)?.iter().filter(|name| name.starts_with(HALF_MADE)) {
+        files::remove_tree(&dir.join(name))?;
+    }
+    Ok(making)
+}
+
+/// Puts what was made in `dir` in the place of the data there, which goes to a folder within `quarantined`. Whichever of
+/// the steps was the last before a crash: done again, it ends in the same place, and nothing that was data is lost.
+pub fn swap(dir: &Path, quarantined: &Path, ordinal: u32, token: &str) -> io::Result<()> {
+    let (making, data) = (dir.join(MAKING), dir.join("data"));
+    if made_by(&data)?.as_deref() == Some(token) {
+        return files::remove_tree(&making);
+    }
+    if !making.join("member").is_dir() {
+        return Err(io::Error::new(
+            io::ErrorKind::NotFound,
+            format!("no restored data exists at {}", making.display()),
+        ));
+    }
+    // Within what takes the place, so that both come at once.
+    write_atomically(&making.join(MADE_BY), token.as_bytes(), true)?;
+    // What the same restore had made before was bad, and no client has written to it.
+    if made_by(&data)?.is_some_and(|made| restore_of(&made) == restore_of(token)) {
+        files::remove_tree(&data)?;
+    }
+    if !files::is_free(&data)? {
+        let kept = quarantined.join(token);
+        files::make_dir(&kept)?;
+        fs::rename(&data, free(&kept, ordinal)?)?;
+        File::open(&kept)?.sync_all()?;
+    }
+    fs::rename(&making, &data)?;
+    File::open(dir)?.sync_all()
+}
+
+/// The token of the cluster that this data is of; `None` where no restore made it.
+pub fn made_by(data: &Path) -> io::Result<Option<String>> {
+    files::read_if_there(&data.join(MADE_BY))
+}
+
+/// A restore that makes its data again gives it its first token with a number behind a dot.
+fn restore_of(token: &str) -> &str {
+    token.split('.').next().unwrap_or_default()
+}
+
+/// A name that nothing has: what was quarantined before is never written over.
+fn free(kept: &Path, ordinal: u32) -> io::Result<PathBuf> {
+    let name = |n: u32| kept.join(if n == 0 { ordinal.to_string() } else { format!("{ordinal}-{n}") });
+    for path in (0..u32::MAX).map(name) {
+        if files::is_free(&path)? {
+            return Ok(path);
+        }
+    }
+    Err(io::ErrorKind::AlreadyExists.into())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    fn put(dir: &Path, text: &str) {
+        fs::create_dir_all(dir.join("member")).unwrap();
+        fs::write(dir.join("member/db"), text).unwrap();
+    }
+
+    fn holds(dir: &Path) -> String {
+        fs::read_to_string(dir.join("member/db")).unwrap()
+    }
+
+    #[test]
+    fn the_new_takes_the_place_of_the_old_which_is_kept() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
+        put(&dir.join("data"), "old");
+        put(&prepare(&dir).unwrap(), "new");
+        swap(&dir, &quarantined, 0, "r1").unwrap();
+        assert_eq!((holds(&dir.join("data")), holds(&quarantined.join("r1/0"))), ("new".to_owned(), "old".to_owned()));
+        assert_eq!(made_by(&dir.join("data")).unwrap().as_deref(), Some("r1"));
+        // Done again it changes nothing.
+        swap(&dir, &quarantined, 0, "r1").unwrap();
+        assert_eq!(holds(&dir.join("data")), "new");
+    }
+
+    #[test]
+    fn a_crash_between_the_two_renames_loses_nothing() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
+        put(&dir.join("data"), "old");
+        put(&prepare(&dir).unwrap(), "new");
+        fs::create_dir_all(quarantined.join("r1")).unwrap();
+        fs::rename(dir.join("data"), quarantined.join("r1/0")).unwrap();
+        // What was made may be gone with the crash: it is made again.
+        put(&prepare(&dir).unwrap(), "new again");
+        swap(&dir, &quarantined, 0, "r1").unwrap();
+        assert_eq!(
+            (holds(&dir.join("data")), holds(&quarantined.join("r1/0"))),
+            ("new again".to_owned(), "old".to_owned())
+        );
+    }
+
+    #[test]
+    fn data_of_an_earlier_restore_is_quarantined_like_any_other() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
+        for restore in ["r1", "r2"] {
+            put(&prepare(&dir).unwrap(), restore);
+            swap(&dir, &quarantined, 0, restore).unwrap();
+        }
+        assert_eq!((holds(&dir.join("data")), holds(&quarantined.join("r2/0"))), ("r2".to_owned(), "r1".to_owned()));
+    }
+
+    #[test]
+    fn what_a_restore_made_again_takes_the_place_of_is_not_kept() {
+        let root = tempfile::tempdir().unwrap();
+        let (dir, quarantined) = (root.path().join("0"), root.path().join("replaced"));
+        put(&dir.join("data"), "old");
+        for token in ["r1", "r1.1", "r1.2"] {
+            put(&prepare(&dir).unwrap(), token);
+            swap(&dir, &quarantined, 0, token).unwrap();
+        }
+        assert_eq!((holds(&dir.join("data")), holds(&quarantined.join("r1/0"))), ("r1.2".to_owned(), "old".to_owned()));
+        assert_eq!(fs::read_dir(&quarantined).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn without_new_data_the_old_stays() {
+        let root = tempfile::tempdir().unwrap();
+        let dir = root.path().join("0");
+        put(&dir.join("data"), "old");
+        prepare(&dir).unwrap();
+        assert!(swap(&dir, &root.path().join("replaced"), 0, "r1").is_err());
+        assert_eq!(holds(&dir.join("data")), "old");
+    }
+}

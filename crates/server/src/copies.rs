@@ -1,0 +1,327 @@
+//! Keeps copies of the store current while the service runs: one in `runtime/recovery`, with the master key beside it, and
+//! encrypted ones in backup storage, together with the audit log.
+
+pub mod fetch;
+
+use std::{
+    hash::{DefaultHasher, Hash, Hasher},
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::{Duration, SystemTime},
+};
+
+use anyhow::Context;
+use cetcd_backup::ObjectStore;
+use cetcd_core::Entropy;
+use cetcd_host::files::{private_dir, write_private};
+use cetcd_recovery::{Error, Result, Sealed, StoreCopies, audit::AuditLogs, fence};
+use cetcd_service::AuditOptions;
+use cetcd_store::{
+    Selection, Store, generation, guard, records,
+    seal::Sealer,
+    sqlite::SqliteStore,
+    state::{self, recover::kept_copy},
+    usage,
+};
+use tokio::{
+    sync::Mutex,
+    time::{Instant, sleep, timeout},
+};
+
+use crate::{
+    serve::AUDIT_FILE,
+    state::{Backend, State, shared},
+    system::SystemEntropy,
+};
+
+/// The file that names this control plane's audit log in backup storage.
+const AUDIT_ORIGIN_FILE: &str = "audit.origin";
+
+/// Changes to these records are not worth an upload of their own.
+const MINOR: [&str; 4] = [records::EVENTS, records::ALERTS, usage::USAGE, "auth/used/"];
+/// How long minor changes wait for an upload.
+const MINOR_WITHIN: Duration = Duration::from_secs(600);
+/// The shortest pause between two rounds of work.
+const TICK: Duration = Duration::from_secs(1);
+/// The longest pause after a failure.
+const LONGEST_BACKOFF: Duration = Duration::from_secs(30);
+/// How long the start waits for storage that does not answer.
+const START_WITHIN: Duration = Duration::from_secs(3);
+/// How long the shutdown waits for the last upload.
+const FINISH_WITHIN: Duration = Duration::from_secs(10);
+
+/// Copies one store.
+pub struct Copies {
+    store: Arc<dyn Store>,
+    embedded: Option<SqliteStore>,
+    sealer: Sealer,
+    dir: PathBuf,
+    stored: Arc<StoreCopies>,
+    audit: AuditLogs,
+    /// The revision of the copy in `runtime/recovery`. Held while that file is written or read.
+    local: Mutex<u64>,
+    uploaded: Mutex<Option<Uploaded>>,
+    /// The size and time of the audit log when it was last uploaded.
+    audit_uploaded: Mutex<Option<(u64, SystemTime)>>,
+}
+
+/// What the newest upload of this process holds.
+#[derive(Clone, Copy)]
+struct Uploaded {
+    digests: Digests,
+    at: Instant,
+    /// The revision at which it was last compared with the store.
+    compared: Option<u64>,
+}
+
+/// Fingerprints of the store's records.
+#[derive(Clone, Copy, PartialEq, Eq)]
+struct Digests {
+    major: u64,
+    minor: u64,
+}
+
+impl Copies {
+    /// Copies the store of `state`, which is in `dir`, to `storage`.
+    pub async fn new(state: &State, dir: &Path, storage: Arc<dyn ObjectStore>) -> Result<Self> {
+        let stored = StoreCopies::new(Arc::clone(&state.store), Arc::clone(&storage));
+        Ok(Self {
+            store: Arc::clone(&state.store),
+            embedded: if let Backend::Embedded(state) = &state.backend { Some(state.store.clone()) } else { None },
+            sealer: state.sealer.clone(),
+            dir: dir.to_owned(),
+            audit: AuditLogs::new(fence::around(&stored, storage), &state::identity(&state.store).await?),
+            stored,
+            local: Mutex::default(),
+            uploaded: Mutex::default(),
+            audit_uploaded: Mutex::default(),
+        })
+    }
+
+    /// The copies in backup storage.
+    pub fn stored(&self) -> &StoreCopies {
+        &self.stored
+    }
+
+    /// The audit logs in backup storage.
+    pub fn audit(&self) -> &AuditLogs {
+        &self.audit
+    }
+
+    /// Fails if the store is older than its newest copy. Storage that does not answer must not delay healing, so this returns
+    /// `false` if the result is still unknown after a few seconds.
+    pub async fn check_at_start(&self) -> Result<bool> {
+        match timeout(START_WITHIN, self.stored.check()).await {
+            Ok(Err(error @ Error::Behind(_))) => Err(error),
+            Ok(Ok(()) | Err(Error::Superseded(_))) => Ok(true),
+            Ok(Err(_)) | Err(_) => Ok(false),
+        }
+    }
+
+    /// Repeats [`check_at_start`](Self::check_at_start) until it has a result.
+    pub async fn check_until_known(&self) -> Result<()> {
+        loop {
+            sleep(START_WITHIN).await;
+            match self.stored.check().await {
+                Err(error @ Error::Behind(_)) => return Err(error),
+                Ok(()) | Err(Error::Superseded(_)) => return Ok(()),
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Copies every change of the store. Never returns. The first upload tells earlier hosts that they are superseded.
+    pub async fn follow_store(&self) {
+        *self.uploaded.lock().await = None;
+        // Two loops, so that storage that hangs does not delay the local copy.
+        tokio::join!(
+            repeat("the local backup copy of the store in the data directory could not be updated", 50, || async {
+                let began = Instant::now();
+                self.refresh_local(&mut *self.local.lock().await).await.map(|()| began.elapsed())
+            }),
+            repeat("the store could not be copied to backup storage", 10, || self.upload_store(MINOR_WITHIN)),
+        );
+    }
+
+    /// Copies every new record of the audit log. Never returns.
+    pub async fn follow_audit_log(&self) {
+        repeat("the audit log could not be copied to backup storage", 1, || async {
+            self.upload_audit_log().await.map(|()| TICK)
+        })
+        .await;
+    }
+
+    /// Makes the last copies of a service that has stopped.
+    pub async fn finish(&self) {
+        let last = async {
+            self.refresh_local(&mut *self.local.lock().await).await?;
+            self.upload_all().await
+        };
+        match timeout(FINISH_WITHIN, last).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => tracing::warn!("the last changes could not be copied to backup storage: {error}"),
+            Err(_) => {
+                tracing::warn!("the last changes could not be copied to backup storage: the request timed out");
+            }
+        }
+    }
+
+    /// Uploads everything that has changed.
+    pub async fn upload_all(&self) -> Result<()> {
+        // Replicas that stop together compete for the next generation.
+        while let Err(error) = self.upload_store(Duration::ZERO).await {
+            if !matches!(error, Error::Conflict) {
+                return Err(error);
+            }
+        }
+        self.upload_audit_log().await
+    }
+
+    async fn refresh_local(&self, copied: &mut u64) -> Result<()> {
+        if self.store.known_revision().is_some_and(|revision| revision <= *copied) {
+            return Ok(());
+        }
+        *copied = if let Some(store) = &self.embedded {
+            state::State::keep_copy(store, &self.dir).await?
+        } else {
+            let folder = self.dir.join(state::recover::COPY_DIR);
+            private_dir(&folder).map_err(Error::file(folder))?;
+            shared::copy_to(self.store.as_ref(), &self.dir, &kept_copy(&self.dir)).await?
+        };
+        Ok(())
+    }
+
+    /// Uploads the store if it has a major change, or a minor one that has waited for `minor_within`. Returns the time that was
+    /// spent on this host.
+    async fn upload_store(&self, minor_within: Duration) -> Result<Duration> {
+        let (began, revision) = (Instant::now(), self.store.known_revision());
+        let mut uploaded = self.uploaded.lock().await;
+        let is_overdue = uploaded.is_none_or(|last| last.at.elapsed() >= minor_within);
+        if !is_overdue && uploaded.is_some_and(|last| last.compared == revision) {
+            return Ok(Duration::ZERO);
+        }
+        let digests = digests(self.store.as_ref()).await?;
+        let mut spent = began.elapsed();
+        if let Some(last) = uploaded.as_mut().filter(|last| last.digests.major == digests.major) {
+            // An idle service also notices that its copies were deleted.
+            if is_overdue && last.digests == digests && !self.stored.list().await?.is_empty() {
+                last.at = Instant::now();
+            }
+            if !is_overdue || last.at >= began {
+                last.compared = revision;
+                return Ok(spent);
+            }
+        }
+        let dump = async {
+            let began = Instant::now();
+            let mut copied = self.local.lock().await;
+            if *copied < self.store.revision().await? || !kept_copy(&self.dir).exists() {
+                *copied = 0;
+                self.refresh_local(&mut copied).await?;
+            }
+            let (path, sealer) = (kept_copy(&self.dir), self.sealer.clone());
+            let content = tokio::task::spawn_blocking(move || Ok(Sealed::new(&sealer, &std::fs::read(path)?))).await;
+            let content = content.map_err(io::Error::from).flatten().map_err(Error::file(kept_copy(&self.dir)));
+            spent += began.elapsed();
+            content
+        };
+        self.stored.upload(dump).await?;
+        *uploaded = Some(Uploaded { digests, at: Instant::now(), compared: revision });
+        Ok(spent)
+    }
+
+    async fn upload_audit_log(&self) -> Result<()> {
+        let log = AuditOptions::new(self.dir.join(AUDIT_FILE));
+        let Ok(now) = std::fs::metadata(&log.path).and_then(|file| Ok((file.len(), file.modified()?))) else {
+            return Ok(());
+        };
+        let mut uploaded = self.audit_uploaded.lock().await;
+        if *uploaded != Some(now) {
+            let files: Vec<_> = (0..log.files as usize).map(|age| audit_file(&self.dir, age)).collect();
+            self.audit.upload(&self.sealer, &self.audit_origin()?, &files, files.len()).await?;
+            *uploaded = Some(now);
+        }
+        Ok(())
+    }
+
+    fn audit_origin(&self) -> Result<String> {
+        let path = self.dir.join(AUDIT_ORIGIN_FILE);
+        let is_valid = |origin: &String| {
+            (1..=32).contains(&origin.len()) && origin.bytes().all(|byte| byte.is_ascii_alphanumeric())
+        };
+        match std::fs::read_to_string(&path) {
+            Ok(origin) if is_valid(&origin) => Ok(origin),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(Error::file(path)(error)),
+            _ => {
+                let origin = SystemEntropy.lowercase_alphanumeric(12);
+                write_private(&path, origin.as_bytes()).map(|()| origin).map_err(Error::file(path))
+            }
+        }
+    }
+}
+
+/// The file of the audit log in `dir` that was rotated `age` times.
+fn audit_file(dir: &Path, age: usize) -> PathBuf {
+    dir.join(if age == 0 { AUDIT_FILE.to_owned() } else { format!("{AUDIT_FILE}.{age}") })
+}
+
+/// Moves downloaded audit logs into `dir`. The one that was written last becomes the service's own. Those of other replicas go
+/// to `audit-replicas/`.
+pub fn put_audit_logs(dir: &Path, logs: &[cetcd_recovery::audit::Downloaded]) -> anyhow::Result<()> {
+    let put = || {
+        for (place, log) in logs.iter().enumerate() {
+            let folder = if place == 0 { dir.to_owned() } else { dir.join("audit-replicas").join(&log.origin) };
+            private_dir(&folder)?;
+            write_private(&folder.join(AUDIT_ORIGIN_FILE), log.origin.as_bytes())?;
+            // The newest file comes last: a recovery that finds it does not fetch the log again.
+            for (age, file) in log.files.iter().enumerate().rev() {
+                std::fs::rename(file, audit_file(&folder, age))?;
+            }
+        }
+        io::Result::Ok(())
+    };
+    put().with_context(|| format!("cannot move the recovered audit log into {}", dir.display()))
+}
+
+/// Fingerprints the keys and revisions of all records.
+async fn digests(store: &dyn Store) -> Result<Digests> {
+    static KEYS: [Selection; 1] = [Selection::Keys("")];
+    let all = store.select(&KEYS).await?;
+    let (mut major, mut minor) = (DefaultHasher::new(), DefaultHasher::new());
+    // Copying writes the last two itself.
+    let is_record = |entry: &&cetcd_store::Entry| {
+        entry.lease.is_none() && ![guard::MARK, generation::KEY].contains(&entry.key.as_str())
+    };
+    for entry in all.entries.iter().filter(is_record) {
+        let is_minor = MINOR.iter().any(|prefix| entry.key.starts_with(prefix));
+        (&entry.key, entry.mod_revision).hash(if is_minor { &mut minor } else { &mut major });
+    }
+    Ok(Digests { major: major.finish(), minor: minor.finish() })
+}
+
+/// Runs `work` for ever. After each round it pauses for `share` times the time that `work` reports, which bounds its share of
+/// the CPU. A failure is logged once, when it starts.
+async fn repeat<F: Future<Output = Result<Duration>>>(failure: &str, share: u32, work: impl Fn() -> F) {
+    let (mut backoff, mut logged) = (TICK, None);
+    loop {
+        let pause = match work().await {
+            Ok(spent) => {
+                (backoff, logged) = (TICK, None);
+                TICK + spent * share
+            }
+            Err(error) => {
+                let kind = Some(std::mem::discriminant(&error));
+                match error {
+                    _ if std::mem::replace(&mut logged, kind) == kind => {}
+                    Error::Conflict => {}
+                    Error::Behind(_) | Error::Superseded(_) => tracing::error!("{error}"),
+                    _ => tracing::warn!("{failure}; retrying: {error}"),
+                }
+                backoff = LONGEST_BACKOFF.min(backoff * 2);
+                backoff
+            }
+        };
+        sleep(pause).await;
+    }
+}

@@ -1,0 +1,22 @@
+//! The folders that this service itself writes to. What members write to is reported by what runs them.
+
+use std::path::{Path, PathBuf};
+
+use cetcd_backup::Location;
+use cetcd_runtime_process::Place;
+
+use crate::settings::Settings;
+
+/// The folders whose file systems matter: of data, of etcd's versions, and of backups that are kept on this machine.
+pub fn places(settings: &Settings, dir: &Path) -> Vec<Place> {
+    let versions = settings.etcd.dir().ok();
+    let backups = match settings.backup.url.as_deref().map(Location::parse) {
+        Some(Ok(Location::Folder(path))) => Some(path),
+        _ => None,
+    };
+    let places = [("data", Some(dir.to_owned())), ("versions of etcd", versions), ("backups", backups)];
+    let place = |(holds, path): (&'static str, Option<PathBuf>)| {
+        Some(Place { holds, path: path?, may_be_read_only: holds != "data" && holds != "backups" })
+    };
+    places.into_iter().filter_map(place).collect()
+}

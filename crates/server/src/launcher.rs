@@ -1,0 +1,164 @@
+//! Joins the process runtime with what is known of etcd's flags, files and binaries.
+
+use std::{
+    io,
+    path::{Path, PathBuf},
+    sync::Arc,
+};
+
+use async_trait::async_trait;
+use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, jobs};
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    backup::{RestoreFindings, RestoreTest},
+    member::{MemberPaths, MemberSpec},
+    observed::MemberData,
+};
+use cetcd_etcd::{Binaries, flags, offline, versions::Installer};
+use cetcd_runtime::{Error, PlainSnapshot, Software};
+use cetcd_runtime_process::{CommandLine, Launcher, MemberToMake};
+
+/// The arguments of a member, as they are on a host or in a pod.
+type Arguments = fn(&MemberSpec, &MemberPaths) -> Vec<String>;
+
+/// The versions of etcd on this machine: what members are started with, and what makes and reads their data.
+pub struct HostSoftware {
+    installer: Arc<dyn Installer>,
+    arguments: Arguments,
+    /// Where the throw-away members of restore tests are.
+    restore_tests: PathBuf,
+}
+
+impl HostSoftware {
+    /// What `installer` has and brings. Ends and removes what jobs of an earlier process left in the data directory `dir`.
+    pub async fn open(installer: Arc<dyn Installer>, arguments: Arguments, dir: &Path) -> Arc<Self> {
+        let restore_tests = dir.join(crate::storage::WORK_DIR).join("drills");
+        let (cleared, root) = (restore_tests.clone(), dir.to_owned());
+        let clear = move || jobs::remove_leftovers(&cleared).and(jobs::end_orphans(&root));
+        // What stays costs space until the next start; it is no reason not to serve.
+        if let Ok(Err(error)) = tokio::task::spawn_blocking(clear).await {
+            tracing::warn!(%error, "cannot remove leftover files of restores and restore tests from the data directory");
+        }
+        Arc::new(Self { installer, arguments, restore_tests })
+    }
+
+    /// The version's binaries, brought only where they are not there: one that is no longer offered is still used.
+    async fn binaries(&self, version: &EtcdVersion) -> Result<Binaries, Error> {
+        if let Some(binaries) = self.installer.binaries(version) {
+            return Ok(binaries);
+        }
+        let installed = self.installer.install(version).await;
+        installed.map_err(|error| Error::Software { reason: error.to_string(), retryable: error.is_retryable() })
+    }
+
+    async fn restore_tool(&self, version: &EtcdVersion) -> Result<RestoreTool, Error> {
+        let binaries = self.binaries(version).await?;
+        RestoreTool::find(version, &binaries).await.map_err(of_tool)
+    }
+}
+
+fn of_tool(error: cetcd_backup::Error) -> Error {
+    Error::Software { reason: error.to_string(), retryable: error.is_retryable() }
+}
+
+#[async_trait]
+impl Software for HostSoftware {
+    async fn has(&self, version: &EtcdVersion) -> Result<bool, Error> {
+        Ok(self.installer.binaries(version).is_some())
+    }
+
+    async fn ensure(&self, version: &EtcdVersion) -> Result<(), Error> {
+        self.binaries(version).await.map(drop)
+    }
+
+    async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
+        let tester =
+            RestoreTester { work_dir: self.restore_tests.clone(), binaries: self.binaries(&test.version).await? };
+        tester.test(file, test, jiff::Timestamp::now()).await.map_err(of_tool)
+    }
+
+    async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {
+        Ok(self.restore_tool(version).await?.bumps())
+    }
+}
+
+#[async_trait]
+impl Launcher for HostSoftware {
+    fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, String> {
+        let found = self.installer.binaries(&spec.run.version);
+        let binaries = found.ok_or_else(|| format!("etcd {} is no longer installed", spec.run.version))?;
+        Ok(CommandLine { program: binaries.etcd, arguments: (self.arguments)(spec, paths) })
+    }
+
+    fn revision(&self) -> u32 {
+        flags::REVISION
+    }
+
+    fn program(&self) -> &'static str {
+        "etcd"
+    }
+
+    fn examine(&self, data: &Path) -> io::Result<MemberData> {
+        offline::read(data)
+    }
+
+    fn end_jobs(&self, instance: &InstanceId) -> io::Result<()> {
+        jobs::end_restore_tests(&self.restore_tests, instance).map_err(io::Error::other)
+    }
+
+    async fn make_data(&self, from: &PlainSnapshot, members: Vec<MemberToMake>) -> Result<(), String> {
+        let tool = self.restore_tool(&from.version).await.map_err(|error| error.to_string())?;
+        if !tool.bumps() {
+            tracing::warn!(version = %from.version, "this etcd version cannot bump revisions, so existing watchers will not notice a restore");
+        }
+        let restored = |MemberToMake { name, new, data }| RestoredMember {
+            name,
+            peer_url: new.peer_url,
+            initial_cluster: new.initial_cluster,
+            token: new.token,
+            data_dir: data,
+        };
+        let members: Vec<RestoredMember> = members.into_iter().map(restored).collect();
+        let bump = tool.bumps().then_some(from.raise_by);
+        tool.restore_all(&from.file, &members, bump).await.map_err(|error| error.to_string())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    const VERSION: EtcdVersion = EtcdVersion::new(3, 5, 0);
+
+    /// Has a version that it would not install any more.
+    struct NoLongerOffered;
+
+    #[async_trait]
+    impl Installer for NoLongerOffered {
+        fn binaries(&self, _: &EtcdVersion) -> Option<Binaries> {
+            let tool = Some("/bin/echo".into());
+            Some(Binaries { etcd: "/bin/echo".into(), etcdctl: tool.clone(), etcdutl: tool })
+        }
+
+        async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
+            Err(cetcd_etcd::Error::NeverOffered { version: version.clone(), why: "it corrupts data" })
+        }
+
+        fn installed(&self) -> Vec<EtcdVersion> {
+            vec![VERSION]
+        }
+
+        fn available(&self) -> Vec<EtcdVersion> {
+            Vec::new()
+        }
+    }
+
+    #[tokio::test]
+    async fn a_version_that_is_there_starts_and_restores_members_though_it_is_no_longer_offered() {
+        let dir = tempfile::tempdir().unwrap();
+        let software = HostSoftware::open(Arc::new(NoLongerOffered), flags::command_arguments, dir.path()).await;
+        software.ensure(&VERSION).await.unwrap();
+        assert!(!software.raises_revisions(&VERSION).await.unwrap());
+    }
+}

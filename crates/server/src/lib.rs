@@ -1,0 +1,23 @@
+//! The wiring of cetcd: settings, the data directory, leader election and `serve`.
+//!
+//! The binary, the commands that work on a server's own files and the benchmark all build on this crate.
+
+pub mod advisories;
+pub mod agent;
+mod audit_copy;
+pub mod bundle;
+pub mod copies;
+pub mod disks;
+mod launcher;
+mod live;
+pub mod log;
+mod metering;
+mod metrics;
+pub mod serve;
+pub mod settings;
+pub mod state;
+pub mod storage;
+mod supervisor;
+pub mod system;
+mod tls;
+mod watching;

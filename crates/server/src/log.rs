@@ -1,0 +1,173 @@
+//! The service's own log: lines are gathered and written together.
+//!
+//! A line for each request, each written by itself under a lock, cost an eighth of a request's time. Lines wait
+//! for a tenth of a second at most; a warning or an error takes them along at once.
+
+#[cfg(feature = "otlp")]
+mod traces;
+
+use std::{
+    io::{self, Write},
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use anyhow::{Context, Result, ensure};
+use tracing::{Level, Metadata};
+use tracing_subscriber::{EnvFilter, fmt, fmt::MakeWriter, prelude::*};
+
+use crate::settings::Log;
+
+/// How long a line waits at most.
+const LONGEST_WAIT: Duration = Duration::from_millis(100);
+
+/// What is gathered at most before it is written, in bytes.
+const MOST_BYTES: usize = 64 * 1024;
+
+/// Starts the log on standard error. What is gathered is written when the answer is dropped.
+pub fn start(log: &Log) -> Result<Guard> {
+    let filter = EnvFilter::try_new(&log.level).with_context(|| {
+        format!(
+            "`log.level` must be a level such as info or debug, or a filter such as info,cetcd=debug (got {:?})",
+            log.level
+        )
+    })?;
+    // It logs each failed request without saying which; the runtime reports them.
+    let filter = filter.add_directive("kube_client::client::builder=off".parse()?);
+    let lines = Lines::default();
+    ensure!(log.traces_percent <= 100, "`log.traces_percent` must be 0 to 100 (got {})", log.traces_percent);
+    ensure!(
+        cfg!(feature = "otlp") || log.traces_url.is_empty(),
+        "`log.traces_url` is set, but this build cannot send traces. Use a release binary, or build with `cargo \
+         build --release --features otlp`"
+    );
+    let plain = fmt::layer().with_writer(lines.clone()).with_target(false);
+    let formatted = if log.format == "json" { plain.json().boxed() } else { plain.with_ansi(false).boxed() };
+    let subscriber = tracing_subscriber::registry().with(formatted.with_filter(filter));
+    #[cfg(feature = "otlp")]
+    let exporter = traces::Exporter::start(log)?;
+    #[cfg(feature = "otlp")]
+    let subscriber = subscriber.with(exporter.as_ref().map(traces::Exporter::layer));
+    subscriber.init();
+    let ticking = lines.clone();
+    std::thread::Builder::new().name("cetcd-log".to_owned()).spawn(move || {
+        loop {
+            std::thread::park_timeout(LONGEST_WAIT);
+            ticking.write_out();
+        }
+    })?;
+    let panicking = lines.clone();
+    let usual = std::panic::take_hook();
+    std::panic::set_hook(Box::new(move |panic| {
+        panicking.write_out();
+        usual(panic);
+    }));
+    Ok(Guard {
+        lines,
+        #[cfg(feature = "otlp")]
+        _exporter: exporter,
+    })
+}
+
+/// Rotates the file that standard error is appended to, if it is one. A journal or a container's runtime does that itself.
+pub async fn keep_small(mib: u64) {
+    // Without O_APPEND the next line would be written at the old offset, behind a hole.
+    #[cfg(target_os = "linux")]
+    if !rustix::fs::fcntl_getfl(io::stderr()).is_ok_and(|flags| flags.contains(rustix::fs::OFlags::APPEND)) {
+        return;
+    }
+    let file = move || std::fs::read_link("/proc/self/fd/2").ok().filter(|file| mib > 0 && file.is_file());
+    cetcd_runtime_process::keep_small(mib.saturating_mul(1 << 20), move || Some(vec![file()?])).await;
+}
+
+/// Writes what is gathered when it is dropped.
+pub struct Guard {
+    lines: Lines,
+    #[cfg(feature = "otlp")]
+    _exporter: Option<traces::Exporter>,
+}
+
+impl Drop for Guard {
+    fn drop(&mut self) {
+        self.lines.write_out();
+    }
+}
+
+/// Lines that wait to be written.
+#[derive(Clone, Default)]
+pub struct Lines(Arc<Mutex<Vec<u8>>>);
+
+impl Lines {
+    fn gathered(&self) -> MutexGuard<'_, Vec<u8>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn write_out(&self) {
+        let gathered = std::mem::take(&mut *self.gathered());
+        if !gathered.is_empty() {
+            // There is nowhere to tell that the log cannot be written.
+            let _ = io::stderr().write_all(&gathered);
+        }
+    }
+}
+
+impl<'a> MakeWriter<'a> for Lines {
+    type Writer = Line;
+
+    fn make_writer(&'a self) -> Line {
+        Line { lines: self.clone(), at_once: false }
+    }
+
+    fn make_writer_for(&'a self, meta: &Metadata<'_>) -> Line {
+        Line { lines: self.clone(), at_once: *meta.level() <= Level::WARN }
+    }
+}
+
+/// Writes one line.
+pub struct Line {
+    lines: Lines,
+    at_once: bool,
+}
+
+impl Write for Line {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        let full = {
+            let mut gathered = self.lines.gathered();
+            gathered.extend_from_slice(bytes);
+            gathered.len() >= MOST_BYTES
+        };
+        if full || self.at_once {
+            self.lines.write_out();
+        }
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn lines_wait_to_be_written_together_and_urgent_ones_take_them_along() {
+        let lines = Lines::default();
+        let line = |at_once| Line { lines: lines.clone(), at_once };
+        line(false).write_all(b"one\n").unwrap();
+        line(false).write_all(b"two\n").unwrap();
+        assert_eq!(*lines.gathered(), b"one\ntwo\n");
+        line(true).write_all(b"\n").unwrap();
+        assert!(lines.gathered().is_empty());
+    }
+
+    #[test]
+    fn what_is_gathered_is_bounded() {
+        let lines = Lines::default();
+        let mut line = Line { lines: lines.clone(), at_once: false };
+        line.write_all(&vec![b'\n'; MOST_BYTES]).unwrap();
+        assert!(lines.gathered().is_empty());
+    }
+}

@@ -1,0 +1,70 @@
+//! Traces of requests and reconciliations, posted to a collector of OpenTelemetry. A thread of its own posts them from a
+//! bounded queue: a collector that is away costs traces, and nothing else.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use async_trait::async_trait;
+use opentelemetry::trace::TracerProvider;
+use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
+use opentelemetry_otlp::{SpanExporter, WithExportConfig, WithHttpConfig};
+use opentelemetry_sdk::{
+    Resource,
+    trace::{Sampler, SdkTracerProvider},
+};
+use tracing::{Level, Subscriber};
+use tracing_subscriber::{Layer, filter::Targets, registry::LookupSpan};
+
+use crate::settings::Log;
+
+/// How long the collector may take for one batch.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Posts what still waits when it is dropped.
+pub struct Exporter(SdkTracerProvider);
+
+impl Exporter {
+    /// `None` where the settings name no collector.
+    pub fn start(log: &Log) -> Result<Option<Self>> {
+        let url = &log.traces_url;
+        if url.is_empty() {
+            return Ok(None);
+        }
+        let form = "`log.traces_url` must be a URL such as http://127.0.0.1:4318/v1/traces";
+        ensure!(url.starts_with("http://") || url.starts_with("https://"), form);
+        let config = ureq::Agent::config_builder().timeout_global(Some(TIMEOUT));
+        let exporter = SpanExporter::builder().with_http().with_http_client(Poster(config.build().into()));
+        let share = Sampler::TraceIdRatioBased(f64::from(log.traces_percent) / 100.0);
+        let provider = SdkTracerProvider::builder()
+            .with_batch_exporter(exporter.with_endpoint(url).build().context(form)?)
+            .with_sampler(Sampler::ParentBased(Box::new(share)))
+            .with_resource(Resource::builder().with_service_name("cetcd").build());
+        Ok(Some(Self(provider.build())))
+    }
+
+    /// Our spans, with the lines that the log has by default as their events.
+    pub fn layer<S: Subscriber + for<'a> LookupSpan<'a>>(&self) -> impl Layer<S> + use<S> {
+        let ours = Targets::new().with_target("cetcd::trace", Level::TRACE).with_target("cetcd", Level::INFO);
+        let layer = tracing_opentelemetry::layer().with_tracer(self.0.tracer("cetcd"));
+        layer.with_location(false).with_threads(false).with_filter(ours)
+    }
+}
+
+impl Drop for Exporter {
+    fn drop(&mut self) {
+        // A post that fails is in the log.
+        let _ = self.0.shutdown_with_timeout(TIMEOUT);
+    }
+}
+
+/// It blocks the exporter's own thread.
+#[derive(Debug)]
+struct Poster(ureq::Agent);
+
+#[async_trait]
+impl HttpClient for Poster {
+    async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
+        let answer = self.0.run(request.map(Vec::from));
+        Ok(answer.inspect_err(|error| tracing::warn!(%error, "cannot send traces"))?.map(|_| Bytes::new()))
+    }
+}

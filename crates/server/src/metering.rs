@@ -1,0 +1,341 @@
+//! The meter: what each instance uses is counted and recorded every hour, and whenever it comes to use another amount.
+
+use std::{collections::HashMap, sync::Arc, time::Duration};
+
+use cetcd_core::{
+    Clock, InstanceId,
+    usage::{Amounts, by_day, day},
+};
+use cetcd_store::{
+    Store, Txn,
+    usage::{self, Holder},
+    view::View,
+};
+use jiff::{SignedDuration, Timestamp, ToSpan, civil::Date};
+use prometheus_client::{
+    metrics::{counter::Counter, family::Family},
+    registry::Registry,
+};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+/// Between two observations of what instances have.
+const EVERY: Duration = Duration::from_secs(60);
+/// What is not recorded yet is no older.
+const RECORD_EVERY: SignedDuration = SignedDuration::from_hours(1);
+/// The clock was set where it moved by so much more or less than time has passed.
+const SET: SignedDuration = SignedDuration::from_secs(60);
+/// How many instances are recorded in one transaction. Each has a record for every month since its last one.
+const AT_ONCE: usize = 10;
+
+type Labels = [(&'static str, String); 2];
+
+/// Counts what instances use.
+#[derive(Clone)]
+pub struct Meter {
+    store: Arc<dyn Store>,
+    view: Arc<View>,
+    clock: Arc<dyn Clock>,
+    /// How many months are kept beside the current one.
+    months: u32,
+    /// What is being counted; absent until it was read how far the records go.
+    counted: Option<HashMap<InstanceId, Counted>>,
+    /// The last observation, by the clock and by the time that passes.
+    observed_at: (Timestamp, Instant),
+    metrics: Family<Labels, Counter>,
+}
+
+/// What an instance has had since it was last recorded.
+#[derive(Debug, Clone, PartialEq)]
+struct Counted {
+    holder: Holder,
+    held: Amounts,
+    since: Timestamp,
+}
+
+impl Meter {
+    /// A meter whose sums are among the service's metrics, too.
+    pub fn new(
+        store: Arc<dyn Store>,
+        view: Arc<View>,
+        clock: Arc<dyn Clock>,
+        months: u32,
+        registry: &mut Registry,
+    ) -> Self {
+        let metrics = Family::default();
+        let help = "Resource usage of an account's instances since the service started, in unit-seconds";
+        registry.register("cetcd_usage_seconds", help, metrics.clone());
+        let observed_at = (clock.now(), Instant::now());
+        Self { store, view, clock, months, counted: None, observed_at, metrics }
+    }
+
+    /// Counts until `stop`. What is not recorded then is counted at the next start.
+    pub async fn run(mut self, stop: CancellationToken) {
+        self.observed_at = (self.clock.now(), Instant::now());
+        loop {
+            if let Err(error) = self.observe().await {
+                tracing::warn!(%error, "cannot record usage; metering continues");
+            }
+            tokio::select! {
+                () = stop.cancelled() => return,
+                () = tokio::time::sleep(EVERY) => {}
+            }
+        }
+    }
+
+    async fn observe(&mut self) -> cetcd_store::Result<()> {
+        let (now, passed) = (self.clock.now(), self.observed_at.1.elapsed());
+        let set_by = now.duration_since(self.observed_at.0) - SignedDuration::try_from(passed).unwrap_or_default();
+        let is_new_day = self.counted.is_none() || day(self.observed_at.0) != day(now);
+        self.observed_at = (now, Instant::now());
+        let mut counted = match self.counted.take() {
+            Some(counted) => counted,
+            None => self.resumed(now).await?,
+        };
+        if set_by.abs() > SET {
+            for one in counted.values_mut() {
+                one.since = one.since.saturating_add(set_by).unwrap_or(now);
+            }
+        }
+        let recorded = self.count(&mut counted, now).await;
+        self.counted = Some(counted);
+        recorded?;
+        if is_new_day { self.forget(day(now)).await } else { Ok(()) }
+    }
+
+    /// Removes what is older than it is to be kept.
+    async fn forget(&self, today: Date) -> cetcd_store::Result<()> {
+        let first = today.checked_sub(i64::from(self.months).months()).unwrap_or_default();
+        let outlived = usage::outlived(self.store.as_ref(), first).await?;
+        for txn in Txn::batches(outlived) {
+            self.store.txn(txn).await?;
+        }
+        Ok(())
+    }
+
+    /// Goes on where the records end. Instances from before there was any record are counted from now on.
+    async fn resumed(&self, now: Timestamp) -> cetcd_store::Result<HashMap<InstanceId, Counted>> {
+        let today = day(now);
+        let before = today.first_of_month().yesterday().unwrap_or(today);
+        let mut records = usage::in_month(self.store.as_ref(), before).await?;
+        records.extend(usage::in_month(self.store.as_ref(), today).await?);
+        let until: HashMap<&str, Timestamp> = records.iter().map(|one| (one.instance.as_str(), one.until)).collect();
+        let begins = |id: &InstanceId| {
+            let made = self.view.instance(id)?.value.created_at;
+            let since = until.get(id.as_str()).copied().unwrap_or(if until.is_empty() { now } else { made });
+            let (holder, held) = self.held(id)?;
+            Some((id.clone(), Counted { holder, held, since: since.min(now) }))
+        };
+        Ok(self.view.instance_ids().iter().filter_map(begins).collect())
+    }
+
+    /// What the instance has now; `None` where it is gone.
+    fn held(&self, id: &InstanceId) -> Option<(Holder, Amounts)> {
+        let instance = self.view.instance(id)?.value;
+        let (status, snapshots) = (self.view.status(id), self.view.snapshots_of(id));
+        let held = Amounts::of(&instance, status.as_deref(), snapshots.iter().map(|snapshot| &**snapshot));
+        let (account, region) = (instance.account.clone(), instance.region.clone());
+        Some((Holder { account, region, name: instance.spec.meta.name.clone() }, held))
+    }
+
+    /// Records what has changed, has ended, or was not recorded for an hour.
+    async fn count(&self, counted: &mut HashMap<InstanceId, Counted>, now: Timestamp) -> cetcd_store::Result<()> {
+        for id in self.view.instance_ids() {
+            if counted.contains_key(&id) {
+                continue;
+            }
+            let Some((holder, held)) = self.held(&id) else { continue };
+            let since = self.view.instance(&id).map_or(now, |instance| instance.value.created_at.min(now));
+            counted.insert(id, Counted { holder, held, since });
+        }
+        let is_due = |id: &InstanceId, one: &Counted| {
+            self.held(id).is_none_or(|(_, held)| held != one.held) || now.duration_since(one.since) >= RECORD_EVERY
+        };
+        let due: Vec<InstanceId> =
+            counted.iter().filter(|(id, one)| is_due(id, one)).map(|(id, _)| id.clone()).collect();
+        for some in due.chunks(AT_ONCE) {
+            self.record(counted, some, now).await?;
+        }
+        Ok(())
+    }
+
+    async fn record(
+        &self,
+        counted: &mut HashMap<InstanceId, Counted>,
+        due: &[InstanceId],
+        now: Timestamp,
+    ) -> cetcd_store::Result<()> {
+        let mut txn = Txn::new();
+        let mut sums = Vec::new();
+        for id in due {
+            let Some(one) = counted.get(id) else { continue };
+            let days = by_day(one.held, one.since, now);
+            let writes = usage::add(self.store.as_ref(), id, &one.holder, &days, now).await?;
+            txn = writes.into_iter().fold(txn, Txn::then);
+            sums.push((one.holder.account.clone(), days));
+        }
+        self.store.txn(txn).await?;
+        for (account, days) in sums {
+            self.show(&account, days.into_iter().fold(Amounts::default(), |sum, (_, used)| sum.plus(used)));
+        }
+        for id in due {
+            match self.held(id) {
+                Some((holder, held)) => drop(counted.insert(id.clone(), Counted { holder, held, since: now })),
+                None => drop(counted.remove(id)),
+            }
+        }
+        Ok(())
+    }
+
+    fn show(&self, account: &str, used: Amounts) {
+        let Amounts { members, cpu, memory_gib, disk_gb, backup_mb } = used;
+        let all = [
+            ("members", members),
+            ("cpu", cpu),
+            ("memory_gib", memory_gib),
+            ("disk_gb", disk_gb),
+            ("backup_mb", backup_mb),
+        ];
+        for (unit, amount) in all {
+            let labels = [("account", account.to_owned()), ("unit", unit.to_owned())];
+            self.metrics.get_or_create(&labels).inc_by(amount);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use std::sync::Mutex;
+
+    use cetcd_core::{
+        EtcdVersion, Instance, Status,
+        instance::{ClusterSpec, Hosting, Meta, Requests, RunConfig, Spec},
+        status::MemberRecord,
+    };
+    use cetcd_store::{memory::MemoryStore, records};
+
+    use super::*;
+
+    const ACCOUNT: &str = "100000000001";
+
+    struct ByHand(Mutex<Timestamp>);
+
+    impl Clock for ByHand {
+        fn now(&self) -> Timestamp {
+            *self.0.lock().unwrap()
+        }
+    }
+
+    /// An instance of one member in a store, and the time.
+    struct Bench {
+        store: Arc<MemoryStore>,
+        clock: Arc<ByHand>,
+        id: InstanceId,
+    }
+
+    fn at(text: &str) -> Timestamp {
+        text.parse().unwrap()
+    }
+
+    impl Bench {
+        async fn new() -> Self {
+            let clock = Arc::new(ByHand(Mutex::new(at("2026-12-24T10:00:00Z"))));
+            let bench = Self { store: Arc::default(), clock, id: InstanceId::parse("etcd-abcd1234").unwrap() };
+            bench.resize(1).await;
+            bench
+        }
+
+        async fn resize(&self, size: u8) {
+            let spec = Spec {
+                meta: Meta { name: "orders".to_owned(), ..Meta::default() },
+                cluster: ClusterSpec { size, ..ClusterSpec::new(EtcdVersion::new(3, 5, 16)) },
+                requests: Requests::default(),
+                hosting: Hosting::Process,
+            };
+            let run: RunConfig = spec.run_config(0);
+            let address = ([127, 0, 0, 1], 2379).into();
+            let member =
+                |n: u8| MemberRecord::placed(n.into(), String::new(), String::new(), run.clone(), [address, address]);
+            let status = Status { members: (0..size).map(member).collect(), ..Status::default() };
+            let instance = Instance {
+                id: self.id.clone(),
+                account: ACCOUNT.to_owned(),
+                region: "ap-guangzhou".to_owned(),
+                created_at: at("2026-12-24T10:00:00Z"),
+                generation: 1,
+                spec,
+            };
+            let txn = Txn::new().then(records::put_instance(&instance)).then(records::put_status(&self.id, &status));
+            self.store.txn(txn).await.unwrap();
+        }
+
+        async fn remove(&self) {
+            let gone = Txn::new().delete(records::instance_key(&self.id)).delete(records::status_key(&self.id));
+            self.store.txn(gone).await.unwrap();
+        }
+
+        /// A meter as of a new start, with a view of the store as it is.
+        async fn meter(&self) -> Meter {
+            let (view, _follow) = View::follow(Arc::clone(&self.store) as _).await.unwrap();
+            Meter::new(Arc::clone(&self.store) as _, view, Arc::clone(&self.clock) as _, 13, &mut Registry::default())
+        }
+
+        /// The time passes, and a meter looks that took over from the one before.
+        async fn observe(&self, time: &str) {
+            *self.clock.0.lock().unwrap() = at(time);
+            self.meter().await.observe().await.unwrap();
+        }
+
+        /// Hours of members by day.
+        async fn used(&self, month: &str) -> Vec<(i8, u64)> {
+            let day = format!("{month}-01").parse().unwrap();
+            let records = usage::of_account(self.store.as_ref(), ACCOUNT, day).await.unwrap();
+            let days = records.iter().flat_map(|record| &record.days);
+            days.map(|(day, used)| (*day, used.members / 3600)).collect()
+        }
+    }
+
+    #[tokio::test]
+    async fn members_are_counted_by_the_hour_and_day_across_starts_of_the_service() {
+        let bench = Bench::new().await;
+        let mut meter = bench.meter().await;
+        meter.observe().await.unwrap();
+        assert_eq!(bench.used("2026-12").await, [], "nothing has been used yet");
+        *bench.clock.0.lock().unwrap() = at("2026-12-24T12:00:00Z");
+        // The clock of this test moves by itself: that is not a clock that was set.
+        meter.observed_at.0 = at("2026-12-24T12:00:00Z");
+        meter.observe().await.unwrap();
+        assert_eq!(bench.used("2026-12").await, [(24, 2)]);
+        bench.observe("2026-12-25T01:00:00Z").await;
+        assert_eq!(bench.used("2026-12").await, [(24, 14), (25, 1)]);
+    }
+
+    #[tokio::test]
+    async fn a_clock_that_is_set_is_no_time_that_has_passed() {
+        let bench = Bench::new().await;
+        let mut meter = bench.meter().await;
+        meter.observe().await.unwrap();
+        *bench.clock.0.lock().unwrap() = at("2027-02-01T00:00:00Z");
+        bench.resize(3).await;
+        let (view, _follow) = View::follow(Arc::clone(&bench.store) as _).await.unwrap();
+        meter.view = view;
+        meter.observe().await.unwrap();
+        assert!(bench.used("2027-01").await.is_empty());
+    }
+
+    #[tokio::test]
+    async fn what_an_instance_used_stays_known_when_it_is_gone() {
+        let bench = Bench::new().await;
+        let mut meter = bench.meter().await;
+        meter.observe().await.unwrap();
+        bench.remove().await;
+        let (view, _follow) = View::follow(Arc::clone(&bench.store) as _).await.unwrap();
+        (meter.view, meter.observed_at.0) = (view, at("2026-12-24T13:00:00Z"));
+        *bench.clock.0.lock().unwrap() = at("2026-12-24T13:00:00Z");
+        meter.observe().await.unwrap();
+        assert_eq!(bench.used("2026-12").await, [(24, 3)]);
+        assert!(meter.counted.unwrap().is_empty());
+    }
+}

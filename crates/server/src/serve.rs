@@ -1,0 +1,465 @@
+//! `cetcd serve`: opens what is on disk, puts the parts together, and runs them until told to stop.
+
+mod election;
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
+mod leader;
+pub mod options;
+mod root;
+
+use std::{
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::{Arc, Mutex},
+    time::Duration,
+};
+
+use anyhow::{Context, Result};
+use cetcd_agent::Remote;
+use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
+use cetcd_controller::{
+    CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, World,
+    backups::{BackupMetrics, Slots, StorageProbe, StoredBackups},
+    prometheus::PrometheusWorld,
+};
+use cetcd_core::{
+    Clock,
+    epoch::{Leadership, SoleLeader},
+    network::Networks,
+    policies::Policies,
+};
+use cetcd_etcd::{client::LiveAdmin, flags, versions::Versions};
+use cetcd_gateway::{EventStreams, Gateway, Replica, SignIn};
+use cetcd_host::files::write_private;
+use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_runtime::{Endpoints, Members, Software};
+use cetcd_runtime_process::{self as process, ProcessEndpoints, ProcessMembers};
+use cetcd_service::{
+    Accounts, AuditOptions, Limits, LiveClusters, Queues, RequestStore, Service, StoredTargets, TokioTimer,
+};
+use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
+use prometheus_client::registry::Registry;
+use tokio::sync::{Notify, watch};
+use tokio_util::{sync::CancellationToken, task::TaskTracker};
+
+use self::leader::Leader;
+pub use self::options::versions;
+use self::options::{endpoint_command, gateway_options, own_command, runtime_options};
+use crate::{
+    advisories,
+    audit_copy::AuditCopy,
+    copies::Copies,
+    disks,
+    launcher::HostSoftware,
+    live::Live,
+    metering::Meter,
+    metrics,
+    settings::{self, OnExpiry, RecoveryPolicy, Settings},
+    state::{self, Backend, DataDir, State},
+    storage::{backups, storage},
+    supervisor,
+    system::{MachineClock, SystemEntropy},
+    tls::{self, Presented},
+    watching,
+};
+
+/// The URL that the API is served at, within the data directory: the CLI finds it there.
+pub const ADDRESS_FILE: &str = "api.url";
+
+/// Where the audit log is, in the data directory.
+pub const AUDIT_FILE: &str = "audit.log";
+
+/// There while the first key pair is still to be written to its file.
+pub const CREDENTIALS_OWED_FILE: &str = "credentials.owed";
+
+fn issuer(settings: &Settings) -> PkiIssuer {
+    let certificates = &settings.certificates;
+    PkiIssuer { authority_life: certificates.authority_life(), leaf_life: certificates.leaf_life() }
+}
+
+/// What all parts stand on.
+struct Base {
+    settings: Settings,
+    dir: PathBuf,
+    clock: Arc<dyn Clock>,
+    entropy: Arc<SystemEntropy>,
+    sealer: Sealer,
+    store: Arc<dyn Store>,
+    /// Where others share the store.
+    candidate: Option<Arc<Candidate>>,
+    view: Arc<View>,
+    versions: Arc<Versions>,
+    /// The one that knows the passwords.
+    admin: Arc<LiveAdmin>,
+    networks: Arc<Networks>,
+}
+
+impl Base {
+    /// The store as the leader writes to it: where others share it, only while it leads.
+    fn fenced(&self) -> Arc<dyn Store> {
+        self.candidate.clone().map_or_else(|| Arc::clone(&self.store), |candidate| candidate as _)
+    }
+}
+
+/// Runs the service until `stop`. At `reload` it takes the certificate of the API anew from its files.
+pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationToken) -> Result<()> {
+    // A connection takes one, and many systems give a process a thousand.
+    cetcd_endpoint::raise_descriptor_limit();
+    // Ours until everything else is closed.
+    let dir = DataDir::claim(&settings.data_dir)?;
+    let _members = settings.runtime.remote()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
+    let mut state = state::open(&dir.path, &settings).await?;
+    let copies = Arc::new(Copies::new(&state, &dir.path, storage(&settings, &dir.path)?).await?);
+    let is_checked = copies.check_at_start().await?;
+    let (base, follow_view) = open(settings, dir.path.clone(), &state).await?;
+    let accounts = root::open_accounts(&base, &stop).await?;
+    if let Backend::Embedded(state) = &mut state.backend {
+        state.first_start_is_done()?;
+    }
+    let mut registry = Registry::default();
+
+    let backups = Arc::new(backups(&base.settings, &base.dir, &base.fenced(), &base.sealer, Arc::clone(&base.admin))?);
+    let cleared = Arc::clone(&backups);
+    // What stays costs space until the next start; it is no reason not to serve.
+    if let Err(error) = tokio::task::spawn_blocking(move || cleared.clear_work_dir()).await? {
+        tracing::warn!(%error, "cannot remove leftover files of restores from the data directory");
+    }
+    let world = world(&base, Arc::clone(&backups), &mut registry).await?;
+    #[cfg(feature = "kubernetes")]
+    let (world, resources) = kubernetes::open(&base, world, &stop).await?;
+    let endpoints = Arc::clone(&world.endpoints);
+    registry.register_collector(Box::new(metrics::Endpoint(Box::new(move || endpoints.traffic()))));
+    registry.register_collector(Box::new(metrics::Leader(Arc::clone(&world.leadership))));
+    let controller_metrics = Metrics::default();
+    controller_metrics.register(&mut registry);
+    let live = Arc::new(Live {
+        world: world.clone(),
+        admin: Arc::clone(&base.admin),
+        places: disks::places(&base.settings, &base.dir),
+    });
+    let members: Arc<dyn LiveMembers> = Arc::clone(&live) as _;
+    let monitor = monitor(&base, Arc::clone(&members), &mut registry);
+    monitor.heed(state.trouble());
+    monitor.follow_leadership(Arc::clone(&world.leadership));
+    registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
+    let alert_metrics = AlertMetrics::default();
+    alert_metrics.register(&mut registry);
+    let probe = storage_probe(&base, &backups);
+    let service = service(&base, (members, live), backups, &monitor, &accounts)?;
+    let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
+    let (store, view) = (base.fenced(), Arc::clone(&base.view));
+    let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
+    let registry = Arc::new(Mutex::new(registry));
+    let gateway =
+        Gateway::new(gateway_options(&base.settings, &base.dir), service, Arc::clone(&accounts) as _, registry)?;
+    gateway.serve_streams(streams);
+    gateway.offer_sign_in(SignIn::new(Arc::clone(&gateway.service().logins), base.settings.identity.offers()));
+
+    let listen = base.settings.listen;
+    let listener = cetcd_endpoint::listen(listen)
+        .with_context(|| format!("cannot listen on {listen}; choose another address with --listen"))?;
+    let address = listener.local_addr()?;
+    let presented = Presented::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
+    let tls = presented.as_ref().map(Presented::server_config).transpose()?;
+    if let Err(error) = settings::record::write(&base.dir, &base.sealer, &base.settings, |n| std::env::var(n).ok()) {
+        tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");
+    }
+    let url = announce(&base.dir, address, tls.is_some())?;
+    let reached = {
+        let (settings, dir, tls) = (base.settings.clone(), base.dir.clone(), tls.is_some());
+        move || watching::service(&settings, &dir, address, tls)
+    };
+    let (publish, service) = watch::channel(reached()?);
+    let prometheus = prometheus(&base, &world, service).await?;
+    gateway.serve_discovery(Arc::new(StoredTargets {
+        store: Arc::clone(&base.store),
+        sealer: base.sealer.clone(),
+        view: Arc::clone(&base.view),
+    }));
+    let leader = Leader {
+        alerts: alerts(&base, &monitor, alert_metrics, url),
+        settings: base.settings.clone(),
+        gateway: gateway.clone(),
+        world,
+        metrics: controller_metrics,
+        meter,
+        probe,
+        prometheus,
+        #[cfg(feature = "kubernetes")]
+        resources,
+        observed: CancellationToken::new(),
+    };
+    let all_observed = leader.observed.clone();
+
+    let background = TaskTracker::new();
+    if let (Backend::Shared(store), Some(candidate)) = (&state.backend, base.candidate.clone()) {
+        gateway.replicate(Replica::new(Arc::clone(&base.store), Arc::clone(&base.view), accounts));
+        // Observing is the leader's, which may be another.
+        all_observed.cancel();
+        let election = election::Election {
+            may_lead: election::may_lead(&base).await?,
+            candidate,
+            store: store.clone(),
+            copies: Arc::clone(&copies),
+        };
+        let store = store.clone();
+        background.spawn(stop.clone().run_until_cancelled_owned(async move { store.keep_checking().await }));
+        background.spawn(election.run(leader, stop.clone()));
+    } else {
+        let copies = Arc::clone(&copies);
+        background.spawn(stop.clone().run_until_cancelled_owned(async move { copies.follow_store().await }));
+        let stop = stop.clone();
+        background.spawn(async move { leader.lead(&stop).await });
+    }
+    background.spawn(supervisor::warn_of_kill_mode());
+    if let Some(copy) = audit_copy(&base.settings, &base.dir) {
+        background.spawn(copy.run(stop.clone()));
+    }
+    // A Prometheus that watches instances verifies the API, too.
+    let renewed = move || reached().map(|now| drop(publish.send_replace(now)));
+    background.spawn(tls::keep_current(presented, renewed, reload, stop.clone()));
+    background.spawn(monitor.run(stop.clone()));
+    background.spawn(guarded(follow_view, stop.clone()));
+    let mut trouble = state.trouble();
+    let ready = async {
+        // Ready means that what is reported of the instances is true.
+        stop.run_until_cancelled(all_observed.cancelled()).await;
+        // And that changes are taken.
+        while !stop.is_cancelled() {
+            gateway.set_ready(trouble.borrow_and_update().is_none());
+            tokio::select! {
+                () = stop.cancelled() => {}
+                Ok(()) = trouble.changed() => {}
+            }
+        }
+    };
+    let check = async {
+        let checked = if is_checked { None } else { stop.run_until_cancelled(copies.check_until_known()).await };
+        checked.transpose().inspect_err(|_| stop.cancel())
+    };
+    let copy_audit_log = stop.run_until_cancelled(copies.follow_audit_log());
+    let (served, (), checked, _) = tokio::join!(gateway.run(listener, tls, stop.clone()), ready, check, copy_audit_log);
+    served?;
+    stop.cancel();
+    background.close();
+    background.wait().await;
+    tokio::join!(copies.finish(), cetcd_backup::store::wait_for_aborts());
+    state.close().await?;
+    checked?;
+    tracing::info!("stopped; members and endpoints keep running");
+    Ok(())
+}
+
+fn storage_probe(base: &Base, backups: &Arc<StoredBackups>) -> StorageProbe {
+    let (view, clock) = (Arc::clone(&base.view), Arc::clone(&base.clock));
+    StorageProbe { backups: Arc::clone(backups), store: base.fenced(), view, clock }
+}
+
+/// What copies the audit log, where that is wanted.
+fn audit_copy(settings: &Settings, dir: &Path) -> Option<AuditCopy> {
+    let to = settings.audit.url.clone()?;
+    let post = Https::new(std::slice::from_ref(&to), settings.audit.bearer_token.clone());
+    let log = dir.join(AUDIT_FILE);
+    Some(AuditCopy { taken: log.with_extension("copied"), log: AuditOptions::new(log), to, post })
+}
+
+/// Opens what is on disk. Answers what keeps the view up to date, too.
+async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Base, impl Future<Output = ()> + use<>)> {
+    let store = Arc::clone(&state.store);
+    let (view, follow_view) = View::follow(Arc::clone(&store)).await?;
+    let candidate = matches!(state.backend, Backend::Shared(_)).then(|| election::candidate(&store));
+    if candidate.is_some() && settings.backup.url.is_none() {
+        tracing::warn!(
+            "backups are stored in this data directory, so other control planes cannot read them; set `backup.url`"
+        );
+    }
+    if candidate.is_some() && !election::has_own_members(&settings, &view) {
+        // It would be a process of whichever control plane led last, and stay behind there.
+        settings.prometheus.binary = Some(PathBuf::new());
+    }
+    let base = Base {
+        candidate,
+        versions: Arc::new(versions(&settings)?),
+        networks: Arc::new(settings.networks.clone()),
+        settings,
+        dir,
+        clock: Arc::new(MachineClock),
+        entropy: Arc::new(SystemEntropy),
+        sealer: state.sealer.clone(),
+        store,
+        view,
+        admin: Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default())),
+    };
+    Ok((base, follow_view))
+}
+
+/// What the controller acts on.
+async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry) -> Result<World> {
+    let settings = &base.settings;
+    let task_metrics = TaskMetrics::default();
+    task_metrics.register(registry);
+    let backup_metrics = BackupMetrics::default();
+    backup_metrics.register(registry);
+    let leadership: Arc<dyn Leadership> = match base.candidate.clone() {
+        Some(candidate) => candidate,
+        None => Arc::new(SoleLeader { incarnation: migrate::incarnation(&base.store).await? }),
+    };
+    let (members, endpoints, software): (Arc<dyn Members>, Arc<dyn Endpoints>, Arc<dyn Software>) =
+        if let Some((address, certificates)) = settings.runtime.remote()? {
+            let remote = Remote::host(address, certificates, Arc::clone(&leadership)).context("`runtime.agent`")?;
+            (Arc::clone(&remote) as _, Arc::clone(&remote) as _, remote)
+        } else {
+            let options = runtime_options(settings, &base.dir)?;
+            let endpoints = ProcessEndpoints::open(options.clone(), endpoint_command(&options)?).await?;
+            let software =
+                HostSoftware::open(Arc::clone(&base.versions) as _, flags::command_arguments, &base.dir).await;
+            (ProcessMembers::open(options, Arc::clone(&software) as _).await?, endpoints, software)
+        };
+    Ok(World {
+        store: base.fenced(),
+        leadership,
+        orchestrator: None,
+        objects: None,
+        sealer: base.sealer.clone(),
+        members,
+        endpoints,
+        software,
+        admin: Arc::clone(&base.admin) as _,
+        issuer: Arc::new(issuer(settings)),
+        certificates: CertificateCache::default(),
+        clock: Arc::clone(&base.clock),
+        entropy: Arc::clone(&base.entropy) as _,
+        backups,
+        slots: Arc::new(Slots::default()),
+        refreshes: Refreshes::new(settings.upgrade.concurrency.get().into()),
+        backup_metrics,
+        task_metrics,
+        networks: Arc::clone(&base.networks),
+        policies: Policies {
+            automatic_recovery: settings.recovery.policy == RecoveryPolicy::Automatic,
+            window: settings.maintenance.window()?,
+            quarantine_retention: settings.recovery.quarantine_retention(),
+            replace_after: Some(settings.kubernetes.replace_after),
+            isolate_expired: settings.charging.on_expiry == OnExpiry::Isolate,
+            low_disk: settings.monitor.low_disk(),
+            advisories: advisories::load(&settings.etcd.dir()?).into(),
+        },
+        confirms_loss: true,
+    })
+}
+
+/// What watches members, and shows in the metrics what it sees.
+fn monitor(base: &Base, members: Arc<dyn LiveMembers>, registry: &mut Registry) -> Arc<Monitor> {
+    let every = Duration::from_secs(base.settings.monitor.interval_seconds);
+    let watching = cetcd_monitor::Options {
+        every,
+        low_disk: base.settings.monitor.low_disk(),
+        ..cetcd_monitor::Options::default()
+    };
+    let monitor = Monitor::new(Arc::clone(&base.view), members, Arc::clone(&base.clock), watching);
+    registry.register_collector(Box::new(metrics::Instances {
+        view: Arc::clone(&base.view),
+        monitor: Arc::clone(&monitor),
+        clock: Arc::clone(&base.clock),
+    }));
+    monitor
+}
+
+/// What answers requests.
+fn service(
+    base: &Base,
+    (members, clusters): (Arc<dyn LiveMembers>, Arc<dyn LiveClusters>),
+    backups: Arc<StoredBackups>,
+    monitor: &Arc<Monitor>,
+    accounts: &Arc<Accounts>,
+) -> Result<Service> {
+    let settings = &base.settings;
+    Ok(Service {
+        store: RequestStore::new(Arc::clone(&base.store)),
+        view: Arc::clone(&base.view),
+        accounts: Arc::clone(accounts),
+        logins: Arc::new(settings.identity.logins()?),
+        sealer: base.sealer.clone(),
+        entropy: Arc::clone(&base.entropy) as _,
+        networks: Arc::clone(&base.networks),
+        regions: settings.regions.clone(),
+        versions: Arc::clone(&base.versions) as _,
+        images: settings.kubernetes.images.keys().rev().cloned().collect(),
+        members,
+        clusters,
+        storage: Arc::new(crate::storage::ForHandlers(backups)),
+        key_access: settings.console.keys,
+        audit: gateway_options(settings, &base.dir).audit,
+        monitor: Arc::clone(monitor),
+        alertmanager: (settings.alerts.alertmanager.clone())
+            .map(|url| Alertmanager::new(url, settings.alerts.bearer_token.clone())),
+        tickets: Arc::default(),
+        timer: Arc::new(TokioTimer),
+        limits: Limits {
+            instances_per_region: settings.limits.instances_per_region,
+            public_ports: settings.internet.range()?.map_or(0, |range| usize::from(range.last - range.first) + 1),
+        },
+        charging: settings.charging.charges()?,
+        overlap_seconds: settings.certificates.overlap_seconds.into(),
+        prometheus: watching::catalogue(settings)?,
+        queues: Queues::default(),
+    })
+}
+
+/// What runs Prometheus instances, which find this service where `service` says.
+async fn prometheus(
+    base: &Base,
+    world: &World,
+    service: watch::Receiver<cetcd_prometheus::Service>,
+) -> Result<PrometheusWorld> {
+    let session = Some(own_command(&["exec-session", "--"])?);
+    let members = process::members_dir(&base.dir.join("runtime"));
+    let members = members.to_str().context("the path of the data directory must be valid UTF-8")?;
+    let proxy = own_command(&["metrics-proxy", "--members", members])?;
+    Ok(PrometheusWorld {
+        store: base.fenced(),
+        view: Arc::clone(&base.view),
+        sealer: base.sealer.clone(),
+        endpoints: Arc::clone(&world.endpoints),
+        issuer: Arc::clone(&world.issuer),
+        clock: Arc::clone(&base.clock),
+        entropy: Arc::clone(&world.entropy),
+        watchers: watching::watchers(&base.settings, &base.dir, service, session, proxy).await?,
+    })
+}
+
+/// What tells the webhooks, in whose messages the service is at `url`.
+fn alerts(base: &Base, monitor: &Arc<Monitor>, metrics: AlertMetrics, url: String) -> cetcd_alert::Dependencies {
+    let alerts = &base.settings.alerts;
+    cetcd_alert::Dependencies {
+        source: Arc::new(Instances::new(Arc::clone(&base.view), Arc::clone(monitor), alerts.after())),
+        store: base.fenced(),
+        post: Arc::new(Https::new(&alerts.receivers(), alerts.bearer_token.clone())),
+        clock: Arc::clone(&base.clock),
+        metrics,
+        url,
+    }
+}
+
+async fn guarded(work: impl Future<Output = ()>, stop: CancellationToken) {
+    tokio::select! {
+        () = stop.cancelled() => {}
+        () = work => {
+            tracing::error!("the store was closed unexpectedly; stopping");
+            stop.cancel();
+        }
+    }
+}
+
+/// Tells where the service is, and answers its URL.
+fn announce(dir: &Path, address: SocketAddr, tls: bool) -> Result<String> {
+    let url = format!("{}://{address}", if tls { "https" } else { "http" });
+    write_private(&dir.join(ADDRESS_FILE), url.as_bytes())?;
+    tracing::info!(%url, data_dir = %dir.display(), "serving");
+    Ok(url)
+}
+
+/// Reads the settings that `serve` runs with.
+pub fn settings(config: Option<&Path>, flags: settings::Flags) -> Result<Settings> {
+    settings::load(config, std::env::vars_os(), flags)
+}

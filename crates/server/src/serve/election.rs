@@ -1,0 +1,99 @@
+//! One of several control planes: it campaigns, leads for a term, and campaigns again.
+
+use std::{sync::Arc, time::Duration};
+
+use anyhow::Result;
+use cetcd_core::network::RuntimeKind;
+use cetcd_store::{
+    Error, Store,
+    election::{Candidate, TTL},
+    view::View,
+};
+use tokio::time::{Instant, sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+use super::{Base, leader::Leader};
+use crate::{
+    copies::Copies,
+    settings::Settings,
+    state::shared::{self, Shared},
+};
+
+/// Between two campaigns, and between two renewals.
+const EVERY: Duration = Duration::from_millis(250);
+
+/// This process, by the name of its machine or pod.
+pub(super) fn candidate(store: &Arc<dyn Store>) -> Arc<Candidate> {
+    let (host, began) = (std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default(), Instant::now());
+    Candidate::new(Arc::clone(store), format!("{} pid {}", host.trim(), std::process::id()), move || began.elapsed())
+}
+
+/// Whether a leader runs members as processes of its own data directory.
+pub(super) fn has_own_members(settings: &Settings, view: &View) -> bool {
+    let any_there = || !view.instances_where(|instance| instance.spec.hosting.is_process()).is_empty();
+    settings.runtime.agent.is_none() && (settings.networks.uses(RuntimeKind::Process) || any_there())
+}
+
+/// Whether this control plane can reach all members.
+pub(super) async fn may_lead(base: &Base) -> Result<bool> {
+    let may_lead = !has_own_members(&base.settings, &base.view) || shared::is_host(&base.store, &base.dir).await?;
+    if !may_lead {
+        tracing::warn!(
+            "this replica serves the API but cannot become the control plane leader, because the etcd members are \
+             processes of another replica. If the data directory of that replica is lost, delete the key {} in the \
+             store. To let any replica lead, set `runtime.agent` or run all instances on Kubernetes",
+            shared::HOST
+        );
+    }
+    Ok(may_lead)
+}
+
+pub(super) struct Election {
+    pub candidate: Arc<Candidate>,
+    pub may_lead: bool,
+    pub store: Shared,
+    pub copies: Arc<Copies>,
+}
+
+impl Election {
+    /// Until `stop`, which it cancels itself where the store was migrated away.
+    pub async fn run(self, leader: Leader, stop: CancellationToken) {
+        // One that never leads asks too, so that it notices a migration.
+        let campaign = || async {
+            if self.may_lead { self.candidate.campaign().await } else { self.candidate.revision().await.map(|_| None) }
+        };
+        while let Some(outcome) = stop.run_until_cancelled(campaign()).await {
+            match outcome {
+                Ok(Some(epoch)) => {
+                    tracing::info!(%epoch, "this control plane is now the leader");
+                    let end = stop.child_token();
+                    let upkeep = async {
+                        tokio::join!(self.copies.follow_store(), self.store.keep_compacting(self.candidate.as_ref()))
+                    };
+                    tokio::join!(
+                        leader.lead(&end),
+                        end.run_until_cancelled(self.renew(&end)),
+                        end.run_until_cancelled(upkeep)
+                    );
+                    tracing::info!(%epoch, "this control plane is no longer the leader");
+                    // Where that fails, the lease ends by itself.
+                    let _ = timeout(TTL, self.candidate.resign()).await;
+                }
+                Err(error @ Error::Migration(_)) => {
+                    tracing::error!("{error}");
+                    stop.cancel();
+                }
+                // The store says itself why it does not answer.
+                Ok(None) | Err(_) => {}
+            }
+            sleep(EVERY).await;
+        }
+    }
+
+    async fn renew(&self, end: &CancellationToken) {
+        while !matches!(timeout(TTL, self.candidate.renew()).await, Ok(Err(Error::NotLeader))) {
+            sleep(EVERY).await;
+        }
+        end.cancel();
+    }
+}

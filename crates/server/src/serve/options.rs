@@ -1,0 +1,73 @@
+//! The options of the service's parts, as they follow from the settings.
+
+use std::path::Path;
+
+use anyhow::{Context, Result, bail};
+use cetcd_core::instance::Resources;
+use cetcd_etcd::versions::Versions;
+use cetcd_runtime_process::{self as process, AddressMode, CommandLine};
+use cetcd_service::AuditOptions;
+
+use super::AUDIT_FILE;
+use crate::settings::Settings;
+
+/// Etcd's binaries: in the folder of the settings, else in the user's cache folder, which `make versions` fills.
+pub fn versions(settings: &Settings) -> Result<Versions> {
+    let mut options = cetcd_etcd::versions::Options::new(settings.etcd.dir()?);
+    options.url_template = settings.etcd.download.then(|| settings.etcd.download_url.clone());
+    options.search_path = settings.etcd.search_path;
+    for (version, sum) in &settings.etcd.sums {
+        let version = version.parse().map_err(|reason| anyhow::anyhow!("`etcd.sums`: {reason}"))?;
+        let sum = cetcd_etcd::catalogue::parse_sum(sum)
+            .with_context(|| format!("`etcd.sums`: the checksum of {version} must be 64 hexadecimal digits"))?;
+        options.sums.insert(version, sum);
+    }
+    Ok(Versions::new(options))
+}
+
+/// What runs the endpoint process.
+pub fn endpoint_command(options: &process::Options) -> Result<CommandLine> {
+    let dir = process::endpoint_dir(&options.root);
+    own_command(&["endpoint", "--dir", dir.to_str().context("the path of the data directory must be valid UTF-8")?])
+}
+
+/// How members and the endpoint are run as processes of this machine.
+pub fn runtime_options(settings: &Settings, dir: &Path) -> Result<process::Options> {
+    let mut options = process::Options::new(dir.join("runtime"), settings.networks.clone());
+    options.session_wrapper = Some(own_command(&["exec-session", "--"])?);
+    if let Some(block) = settings.runtime.address_block {
+        options.addresses = AddressMode::Block(block);
+    }
+    options.internet = settings.internet.range()?;
+    options.connections = settings.limits.connections_per_instance;
+    options.default_resources = match (settings.runtime.member_cpu, settings.runtime.member_memory_gib) {
+        (Some(cpu), Some(memory_gib)) => Some(Resources { cpu, memory_gib }),
+        (None, None) => None,
+        _ => bail!("`runtime.member_cpu` and `runtime.member_memory_gib` must be set together"),
+    };
+    Ok(options)
+}
+
+/// This binary, with other arguments.
+pub fn own_command(arguments: &[&str]) -> Result<CommandLine> {
+    let program = std::env::current_exe().context("cannot find the path of the cetcd binary")?;
+    Ok(CommandLine { program, arguments: arguments.iter().map(|argument| (*argument).to_owned()).collect() })
+}
+
+/// The options of the HTTP server.
+pub fn gateway_options(settings: &Settings, dir: &Path) -> cetcd_gateway::Options {
+    cetcd_gateway::Options {
+        regions: settings.regions.clone(),
+        service_domains: settings.service_domains.clone(),
+        trusted_proxies: settings.trusted_proxies.clone(),
+        // It was checked when the settings were read.
+        path: settings.console.path().unwrap_or_else(|_| "/".to_owned()),
+        metrics_networks: settings.metrics_networks.clone(),
+        requests_per_second: settings.limits.requests_per_second,
+        caps: settings.limits.caps(),
+        offline_actions: settings.offline_actions.clone(),
+        max_connections: settings.limits.connections,
+        audit: Some(AuditOptions::new(dir.join(AUDIT_FILE))),
+        ..cetcd_gateway::Options::default()
+    }
+}

@@ -1,0 +1,333 @@
+//! The data directory: closed to other users, worked on by one `serve` at a time, and its state opened, or refused with the
+//! way out.
+
+pub mod members;
+pub mod shared;
+
+use std::{
+    fs::{self, File, Permissions, TryLockError},
+    os::unix::fs::{OpenOptionsExt, PermissionsExt},
+    path::{Path, PathBuf},
+    sync::Arc,
+    time::Duration,
+};
+
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use cetcd_host::files::private_dir;
+use cetcd_store::{
+    Error, Store, Trouble, migrate,
+    seal::{MasterKey, Sealer},
+    sqlite::SqliteStore,
+    state::{KEY_FILE, STORE_FILE, State as Embedded, has_canary_of, recover, rotate},
+};
+use tokio::sync::watch;
+
+use self::shared::Shared;
+use crate::{copies::fetch, settings::Settings, storage};
+
+/// How long a first start waits for backup storage.
+const SEARCH_WITHIN: Duration = Duration::from_secs(10);
+
+/// What works on a data directory.
+const SERVE: &str = "`cetcd serve`";
+
+/// A data directory that is ours for as long as this is kept.
+#[derive(Debug)]
+pub struct DataDir {
+    /// Its path without links.
+    pub path: PathBuf,
+    _locks: Vec<File>,
+}
+
+impl DataDir {
+    /// Makes the directory where there is none, closes it to other users, and keeps other servers out.
+    pub fn claim(dir: &Path) -> Result<Self> {
+        private_dir(dir).with_context(|| format!("cannot create the data directory {}", dir.display()))?;
+        let path =
+            fs::canonicalize(dir).with_context(|| format!("cannot open the data directory {}", dir.display()))?;
+        close_to_others(&path)?;
+        // The file is what earlier releases lock; the directory itself is not removed by hand.
+        let file = path.join("serve.lock");
+        let file = fs::OpenOptions::new().create(true).truncate(false).write(true).open(&file);
+        let file = file.with_context(|| format!("cannot open serve.lock in {}", path.display()))?;
+        let locks = vec![lock(File::open(&path)?, SERVE, &path)?, lock(file, SERVE, &path)?];
+        Ok(Self { path, _locks: locks })
+    }
+}
+
+/// Keeps others from running the members of a data directory: `serve` does, or an agent. They are ours for as long as the file
+/// is kept.
+pub fn claim_members(dir: &Path) -> Result<File> {
+    let runtime = dir.join("runtime");
+    private_dir(&runtime).with_context(|| format!("cannot create {}", runtime.display()))?;
+    let path = runtime.join("members.lock");
+    let file = fs::OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
+    lock(file.with_context(|| format!("cannot open {}", path.display()))?, "`cetcd serve` or `cetcd agent`", dir)
+}
+
+/// Two servers over one data directory would both act on its clusters: the second is refused.
+fn lock(file: File, holder: &str, dir: &Path) -> Result<File> {
+    match file.try_lock() {
+        Ok(()) => Ok(file),
+        Err(TryLockError::WouldBlock) => {
+            bail!("another {holder} is using {}. Stop it first, or choose another --data-dir", dir.display())
+        }
+        Err(TryLockError::Error(error)) => Err(error).with_context(|| format!("cannot lock {}", dir.display())),
+    }
+}
+
+/// Takes from others what an earlier release, a copy or a umask gave them. The master key is left to
+/// [`cetcd_store::seal::MasterKey`], which refuses one that others could read.
+fn close_to_others(dir: &Path) -> Result<()> {
+    const OTHERS: u32 = 0o077;
+    const STICKY: u32 = 0o1000;
+    let mode = |path: &Path| fs::symlink_metadata(path).map(|found| found.permissions().mode());
+    let found = mode(dir)?;
+    if found & STICKY != 0 {
+        bail!(
+            "{} is shared by all users (mode {:04o}). Use a subdirectory: --data-dir {0}/cetcd",
+            dir.display(),
+            found & 0o7777
+        );
+    }
+    if found & OTHERS != 0 {
+        fs::set_permissions(dir, Permissions::from_mode(found & 0o7700)).with_context(|| {
+            format!(
+                "other users can access {} (mode {:04o}), and its permissions cannot be changed. Choose a directory that you own",
+                dir.display(),
+                found & 0o7777
+            )
+        })?;
+        tracing::warn!(dir = %dir.display(), "other users could access the data directory; its permissions have been restricted");
+    }
+    for entry in fs::read_dir(dir).with_context(|| format!("cannot read {}", dir.display()))? {
+        let path = entry?.path();
+        let found = mode(&path)?;
+        let is_file = fs::symlink_metadata(&path)?.is_file();
+        if is_file && found & OTHERS != 0 && path.file_name().is_some_and(|name| name != KEY_FILE) {
+            fs::set_permissions(&path, Permissions::from_mode(found & 0o700)).with_context(|| {
+                format!("other users can read {}, and its permissions cannot be changed", path.display())
+            })?;
+        }
+    }
+    Ok(())
+}
+
+/// An open store, and what opens its secrets.
+pub struct State {
+    /// The store.
+    pub store: Arc<dyn Store>,
+    /// Seals and opens its secrets.
+    pub sealer: Sealer,
+    /// What it is.
+    pub backend: Backend,
+}
+
+/// What a store is.
+pub enum Backend {
+    /// SQLite in the data directory.
+    Embedded(Embedded),
+    /// An etcd cluster, which other control planes may use too.
+    Shared(Shared),
+}
+
+impl From<Embedded> for State {
+    fn from(state: Embedded) -> Self {
+        Self { store: Arc::new(state.store.clone()), sealer: state.sealer.clone(), backend: Backend::Embedded(state) }
+    }
+}
+
+impl State {
+    /// Why the store takes no changes, while it does not.
+    pub fn trouble(&self) -> watch::Receiver<Option<Trouble>> {
+        match &self.backend {
+            Backend::Embedded(state) => state.store.trouble(),
+            Backend::Shared(store) => store.trouble(),
+        }
+    }
+
+    /// Leaves everything in one file again, without a log beside it.
+    pub async fn close(self) -> Result<()> {
+        let Backend::Embedded(state) = self.backend else { return Ok(()) };
+        Ok(state.store.close().await?)
+    }
+
+    /// Adds the guard to a store in etcd. SQLite has its own.
+    async fn guarded(mut self, dir: &Path) -> Result<Self> {
+        if let Backend::Shared(shared) = &mut self.backend {
+            let guard = shared::guard(dir, &self.store).await?;
+            self.store = Arc::new(guard.clone());
+            shared.guard_with(guard);
+        }
+        Ok(self)
+    }
+}
+
+/// Opens the state of the service in `dir`, or makes it at the first start.
+pub async fn open(dir: &Path, settings: &Settings) -> Result<State> {
+    finish_key_switch(dir).await?;
+    if dir.join(rotate::PREVIOUS_KEY_FILE).try_exists()? {
+        tracing::warn!(
+            "backup storage still needs the previous master key: stop the service and run `cetcd store rotate-key`"
+        );
+    }
+    let key = settings.store.master_key.as_deref().map(MasterKey::load_given).transpose()?;
+    let remembered = shared::remembered(dir)?;
+    let may_begin = require_no_earlier_store(dir, settings);
+    let state = if let Some(etcd) = settings.store.url.as_ref().map(|_| &settings.store).or(remembered.as_ref()) {
+        shared::open(dir, etcd, key, may_begin).await?.guarded(dir).await?
+    } else {
+        if key.is_some() && !dir.join(STORE_FILE).try_exists()? {
+            may_begin.await?;
+        }
+        Embedded::open_with(dir, key.as_ref()).await.map_err(|error| with_way_out(error, dir))?.into()
+    };
+    migrate::require_settled(state.store.as_ref()).await?;
+    Ok(state)
+}
+
+/// Refuses to start an empty store under a master key that opens a copy with instances in backup storage.
+async fn require_no_earlier_store(dir: &Path, settings: &Settings) -> Result<()> {
+    let keys: Vec<_> = settings.store.master_key.iter().cloned().chain(recover::keys_in(dir)).collect();
+    if fetch::sealers(&keys).is_empty() {
+        return Ok(());
+    }
+    let (storage, work) = (storage::storage(settings, dir)?, tempfile::tempdir_in(dir)?);
+    let fetched = tokio::time::timeout(SEARCH_WITHIN, fetch::copies(storage.as_ref(), &keys, work.path())).await;
+    // A new store has its own identity, so it overwrites no copy even if this check is impossible.
+    let fetched = fetched.map_err(anyhow::Error::from).flatten().unwrap_or_else(|error| {
+        tracing::warn!("cannot check backup storage for copies of an earlier store: {error:#}");
+        fetch::Fetched::default()
+    });
+    for (copy, file) in fetched.files {
+        ensure!(
+            !recover::search(&[file], &keys).sources.iter().any(|source| source.is_used),
+            "the store is empty, but backup storage has its copy {}, which contains instances. Nothing was changed, \
+             and clusters keep serving. Run `cetcd store recover` to restore that copy. To start a new service \
+             instead, use another master key or `backup.url`",
+            copy.name
+        );
+    }
+    Ok(())
+}
+
+/// Switches the store in `dir` to the new master key, if a rotation has begun.
+pub async fn finish_key_switch(dir: &Path) -> Result<()> {
+    if !rotate::is_switching(dir)? {
+        return Ok(());
+    }
+    let switch = async |store: &dyn Store| {
+        let Err(error) = rotate::switch(store, dir).await else { return Ok(()) };
+        // The new key can be dropped only if no record is sealed with it.
+        let old = Sealer::new(&MasterKey::load_present(dir.join(KEY_FILE))?);
+        if migrate::require_settled(store).await.is_ok()
+            && has_canary_of(store, &old).await?
+            && matches!(error, Error::Migration(_))
+        {
+            fs::remove_file(dir.join(rotate::NEXT_KEY_FILE))?;
+            bail!("{error}. The master key was not changed");
+        }
+        Err(anyhow!(error)
+            .context("the rotation of the master key is not finished; run `cetcd store rotate-key` again"))
+    };
+    if let Some(etcd) = shared::remembered(dir)? {
+        return switch(&shared::connect(&etcd).await?).await;
+    }
+    let store = SqliteStore::open(dir.join(STORE_FILE)).map_err(|error| with_way_out(error, dir))?;
+    switch(&store).await?;
+    Ok(store.close().await?)
+}
+
+/// Opens the state of the service in `dir` for a command beside the service, or in its place.
+pub async fn open_present(dir: &Path) -> Result<State> {
+    open_unguarded(dir).await?.guarded(dir).await
+}
+
+/// The same for commands that work on a store that was rolled back or is being migrated.
+pub async fn open_unguarded(dir: &Path) -> Result<State> {
+    ensure!(
+        !rotate::is_switching(dir)?,
+        "a rotation of the master key in {} was interrupted; run `cetcd store rotate-key` to finish it",
+        dir.display()
+    );
+    if let Some(settings) = shared::remembered(dir)? {
+        return shared::open(dir, &settings, None, async { Ok(()) }).await;
+    }
+    match Embedded::open_present(dir).await {
+        Err(Error::Missing { evidence, .. }) if evidence == dir => {
+            bail!(
+                "{} is not a cetcd data directory. Run this command on the service's host, and pass the directory with --data-dir",
+                dir.display()
+            )
+        }
+        opened => opened.map(State::from).map_err(|error| with_way_out(error, dir)),
+    }
+}
+
+/// What to do about it, behind what is wrong.
+fn with_way_out(error: Error, dir: &Path) -> anyhow::Error {
+    let recover = format!("`cetcd --data-dir {} store recover`", dir.display());
+    let anew = "To start a new service instead, use another --data-dir.";
+    let way_out = match &error {
+        Error::Missing { .. } | Error::Behind { .. } | Error::Damaged { .. } => {
+            format!(
+                "Nothing was changed, and members keep running. Run {recover} to restore the store from its newest copy. {anew}"
+            )
+        }
+        Error::KeyMissing { key, .. } => format!(
+            "Nothing was changed, and members keep running. Put the key back at {}, or run {recover} to search for a \
+             copy of it. {anew}",
+            key.display()
+        ),
+        Error::KeyOfAnother { key, .. } => format!(
+            "Nothing was changed, and members keep running. Put the store's own key at {}, or run {recover} to \
+             search for a copy of it. {anew}",
+            key.display()
+        ),
+        Error::KeyFile { .. } => format!("Run {recover} to search for a copy of the key. {anew}"),
+        _ => return error.into(),
+    };
+    anyhow!("{}.\n{way_out}", error.with_causes())
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+
+    fn mode(path: &Path) -> u32 {
+        fs::metadata(path).unwrap().permissions().mode() & 0o7777
+    }
+
+    #[test]
+    fn an_open_data_directory_is_closed_to_others_with_the_files_in_it() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path().join("data");
+        fs::create_dir(&dir).unwrap();
+        fs::write(dir.join("audit.log"), "").unwrap();
+        fs::set_permissions(&dir, Permissions::from_mode(0o755)).unwrap();
+        fs::set_permissions(dir.join("audit.log"), Permissions::from_mode(0o644)).unwrap();
+        let claimed = DataDir::claim(&dir).unwrap();
+        assert_eq!((mode(&dir), mode(&dir.join("audit.log"))), (0o700, 0o600));
+        drop(claimed);
+    }
+
+    #[test]
+    fn a_directory_of_everybody_is_left_as_it_is() {
+        let folder = tempfile::tempdir().unwrap();
+        fs::set_permissions(folder.path(), Permissions::from_mode(0o1777)).unwrap();
+        let refused = DataDir::claim(folder.path()).unwrap_err().to_string();
+        assert!(refused.contains("1777") && mode(folder.path()) == 0o1777, "{refused}");
+    }
+
+    #[test]
+    fn removing_the_lock_file_lets_no_second_server_in() {
+        let folder = tempfile::tempdir().unwrap();
+        let first = DataDir::claim(folder.path()).unwrap();
+        fs::remove_file(folder.path().join("serve.lock")).unwrap();
+        assert!(DataDir::claim(folder.path()).unwrap_err().to_string().contains("another `cetcd serve`"));
+        drop(first);
+        DataDir::claim(folder.path()).unwrap();
+    }
+}

@@ -1,0 +1,256 @@
+//! A data directory whose store is an etcd cluster.
+//!
+//! ```text
+//! DIR/store.json    how that is reached, for commands on this host; and the evidence that it once held records
+//! DIR/store.json-mark  the last write that this directory has seen in it
+//! DIR/master.key    the same for every control plane
+//! DIR/runtime/host  what the store knows this directory by, where members are processes in it
+//! ```
+
+use std::{fs, io, path::Path, sync::Arc, time::Duration};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_core::Entropy;
+use cetcd_host::files::{private_dir, write_private};
+use cetcd_store::{
+    Compare, DEFAULT_HISTORY, Error, Selection, Store, Trouble, Txn,
+    guard::{self, Guarded, Loss},
+    migrate,
+    seal::{MasterKey, Sealer},
+    state::{self, CREDENTIALS_FILE, KEY_FILE, STORE_FILE},
+};
+use cetcd_store_etcd::EtcdStore;
+use tokio::{sync::watch, time::sleep};
+
+use super::{Backend, State, members};
+use crate::{serve::CREDENTIALS_OWED_FILE, settings, system::SystemEntropy};
+
+/// How often each replica checks that the store is intact and takes changes.
+const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// How often the leader drops old history.
+const COMPACT_EVERY: Duration = Duration::from_secs(600);
+
+const SETTINGS_FILE: &str = "store.json";
+
+/// The key that names the data directory whose processes are members.
+pub const HOST: &str = "control/host";
+
+fn read_if_there(path: &Path) -> Result<Option<Vec<u8>>> {
+    match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+        read => read.map(Some).with_context(|| format!("cannot read {}", path.display())),
+    }
+}
+
+/// The etcd that the service in `dir` last used.
+pub fn remembered(dir: &Path) -> Result<Option<settings::Store>> {
+    let path = dir.join(SETTINGS_FILE);
+    let read = |text: Vec<u8>| serde_json::from_slice(&text).with_context(|| format!("{} is damaged", path.display()));
+    read_if_there(&path)?.map(read).transpose()
+}
+
+/// From now on the store of `dir` is this etcd, or SQLite.
+pub fn remember(dir: &Path, settings: Option<&settings::Store>) -> Result<()> {
+    let path = dir.join(SETTINGS_FILE);
+    let done = match settings {
+        _ if remembered(dir)?.as_ref() == settings => Ok(()),
+        Some(settings) => write_private(&path, &serde_json::to_vec(settings)?),
+        None => {
+            guard::forget(&path)?;
+            fs::remove_file(&path)
+        }
+    };
+    done.with_context(|| format!("cannot write {}", path.display()))
+}
+
+/// The store that the settings name, whatever it holds.
+pub async fn connect(settings: &settings::Store) -> Result<EtcdStore> {
+    Ok(EtcdStore::open(&settings.etcd()?.context("--store must name an etcd cluster, such as etcd://HOST:2379")?)
+        .await?)
+}
+
+/// Opens the store without its [`guard()`], and only with its own master key. An empty one is started only by a data directory
+/// that never had a store, and only if `may_begin` succeeds.
+pub async fn open(
+    dir: &Path,
+    settings: &settings::Store,
+    given: Option<MasterKey>,
+    may_begin: impl Future<Output = Result<()>>,
+) -> Result<State> {
+    let (store, key_file, is_known) = (connect(settings).await?, dir.join(KEY_FILE), remembered(dir)?.is_some());
+    ensure!(
+        is_known || !dir.join(STORE_FILE).try_exists()?,
+        "{} already has its own store, so nothing was changed. Move its records to etcd with `cetcd store migrate \
+         --store URL`",
+        dir.display()
+    );
+    let mut is_sealed = state::is_sealed(&store).await?;
+    if !is_sealed {
+        migrate::require_settled(&store).await?;
+        if is_known || dir.join(CREDENTIALS_FILE).try_exists()? {
+            bail!(Error::Lost(Loss::Emptied));
+        }
+        let allowed = async {
+            require_empty(&store).await?;
+            may_begin.await
+        };
+        let allowed = allowed.await;
+        // Another control plane may have started it since.
+        is_sealed = state::is_sealed(&store).await?;
+        if !is_sealed {
+            allowed?;
+        }
+    }
+    let advice = format!(
+        "all control planes of a store must use the same master key. Put it at {}, or pass it with --master-key",
+        key_file.display()
+    );
+    let own = match &given {
+        _ if key_file.try_exists()? => Some(MasterKey::load_present(&key_file)?),
+        None if !is_sealed => Some(MasterKey::load_or_create(&key_file)?),
+        _ => None,
+    };
+    let first = own.as_ref().or(given.as_ref()).with_context(|| format!("the master key is missing; {advice}"))?;
+    state::seal(&store, &Sealer::new(first)).await?;
+    let sealer = match (own, given) {
+        (Some(own), _) if state::has_canary_of(&store, &Sealer::new(&own)).await? => Sealer::new(&own),
+        // Also after a rotation, which leaves the old key in the data directories of the other replicas.
+        (_, Some(given)) if state::has_canary_of(&store, &Sealer::new(&given)).await? => {
+            given.save(&key_file)?;
+            Sealer::new(&given)
+        }
+        _ => {
+            migrate::require_settled(&store).await?;
+            bail!("the store is encrypted with another master key; {advice}")
+        }
+    };
+    if !is_known {
+        write_private(&dir.join(CREDENTIALS_OWED_FILE), b"")?;
+    }
+    remember(dir, Some(settings))?;
+    let trouble = store.trouble();
+    Ok(State {
+        store: Arc::new(store.clone()),
+        sealer,
+        backend: Backend::Shared(Shared { etcd: store, guard: None, trouble }),
+    })
+}
+
+/// The service copies every key of its etcd and compacts its history, so it must not share one.
+async fn require_empty(store: &EtcdStore) -> Result<()> {
+    static KEYS: [Selection; 1] = [Selection::Keys("")];
+    let keys = store.select(&KEYS).await?.entries;
+    let Some(first) = keys.first() else { return Ok(()) };
+    let shown: String = first.key.chars().take(64).collect();
+    bail!(
+        "the etcd cluster in --store has {} keys that do not belong to this service, such as {shown:?}. Nothing was \
+         changed. cetcd needs a dedicated etcd cluster, so use an empty one",
+        keys.len()
+    )
+}
+
+/// Guards `store` against everything that `dir` has seen of it.
+pub async fn guard(dir: &Path, store: &Arc<dyn Store>) -> cetcd_store::Result<Guarded> {
+    Guarded::open(Arc::clone(store), &dir.join(SETTINGS_FILE)).await
+}
+
+/// The highest incarnation that `dir` has seen of a store in etcd.
+pub fn last_incarnation(dir: &Path) -> Result<u64> {
+    Ok(guard::remembered(&dir.join(SETTINGS_FILE))?.unwrap_or_default().incarnation)
+}
+
+/// A store in etcd.
+#[derive(Clone)]
+pub struct Shared {
+    etcd: EtcdStore,
+    guard: Option<Guarded>,
+    trouble: watch::Receiver<Option<Trouble>>,
+}
+
+impl Shared {
+    /// Adds the guard, whose trouble goes before that of etcd.
+    pub(super) fn guard_with(&mut self, guard: Guarded) {
+        let (mut of_guard, mut of_etcd) = (guard.trouble(), self.etcd.trouble());
+        let (sender, trouble) = watch::channel(None);
+        tokio::spawn(async move {
+            loop {
+                let now = of_guard.borrow_and_update().clone();
+                sender.send_replace(now.or(of_etcd.borrow_and_update().clone()));
+                tokio::select! {
+                    Ok(()) = of_guard.changed() => {}
+                    Ok(()) = of_etcd.changed() => {}
+                    () = sender.closed() => return,
+                }
+            }
+        });
+        (self.guard, self.trouble) = (Some(guard), trouble);
+    }
+
+    /// Why the store cannot be used, for as long as that lasts.
+    pub fn trouble(&self) -> watch::Receiver<Option<Trouble>> {
+        self.trouble.clone()
+    }
+
+    /// Keeps [`trouble`](Self::trouble) current in both directions, also while no request arrives. Never returns.
+    pub async fn keep_checking(&self) {
+        loop {
+            // Both report their result as trouble.
+            if let Some(guard) = &self.guard {
+                let _ = guard.check().await;
+            }
+            let _ = self.etcd.probe().await;
+            sleep(CHECK_EVERY).await;
+        }
+    }
+
+    /// Drops old history, which would fill the quota of etcd. Never returns.
+    pub async fn keep_compacting(&self, store: &dyn Store) {
+        let mut before = 0_u64;
+        loop {
+            let compact = async {
+                let now = store.revision().await?;
+                match std::mem::replace(&mut before, now).checked_sub(DEFAULT_HISTORY) {
+                    Some(old @ 1..) => self.etcd.compact(old).await,
+                    _ => Ok(()),
+                }
+            };
+            if let Err(error) = compact.await {
+                tracing::warn!(%error, "the history of the store could not be compacted");
+            }
+            sleep(COMPACT_EVERY).await;
+        }
+    }
+}
+
+/// Whether members that are processes are those of `dir`: the first directory that asks has them. Any other would find none
+/// of their data.
+pub async fn is_host(store: &dyn Store, dir: &Path) -> Result<bool> {
+    let own = host_id(dir)?;
+    store.txn(Txn::new().when(Compare::absent(HOST)).put(HOST, own.clone())).await?;
+    Ok(store.get(HOST).await?.is_some_and(|host| host.value == own))
+}
+
+/// Records `dir` as the host of the members if it has any. A directory that is only used for a recovery has none, and leaves
+/// the record to the replica that does.
+pub async fn claim_members_if_here(store: &dyn Store, dir: &Path) -> Result<()> {
+    if !members::instances_in(dir).is_empty() {
+        store.txn(Txn::new().put(HOST, host_id(dir)?)).await?;
+    }
+    Ok(())
+}
+
+fn host_id(dir: &Path) -> Result<Vec<u8>> {
+    let path = dir.join("runtime/host");
+    if !path.try_exists()? {
+        private_dir(&dir.join("runtime"))?;
+        write_private(&path, SystemEntropy.uuid().as_bytes())?;
+    }
+    fs::read(&path).with_context(|| format!("cannot read {}", path.display()))
+}
+
+/// Writes the records to a file that `cetcd store restore` takes. Returns a revision that the copy includes.
+pub async fn copy_to(store: &dyn Store, dir: &Path, file: &Path) -> cetcd_store::Result<u64> {
+    let work =
+        tempfile::tempdir_in(dir).map_err(|source| Error::File { doing: "write to", path: dir.to_owned(), source })?;
+    state::recover::copy_of(store, work.path(), file).await
+}

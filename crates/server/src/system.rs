@@ -1,0 +1,39 @@
+//! The machine's clock and source of randomness.
+
+use std::fs;
+
+use cetcd_core::{
+    Clock, Entropy,
+    clock::{Boot, SystemClock},
+};
+use jiff::{SignedDuration, Timestamp};
+use rand::RngCore;
+
+/// The machine's clock, and its start: where the system says how long ago that was, which no setting of the clock changes.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MachineClock;
+
+impl Clock for MachineClock {
+    fn now(&self) -> Timestamp {
+        SystemClock.now()
+    }
+
+    fn boot(&self) -> Option<Boot> {
+        let id = fs::read_to_string("/proc/sys/kernel/random/boot_id").ok()?.trim().to_owned();
+        let uptime = fs::read_to_string("/proc/uptime").ok()?;
+        let seconds: f64 = uptime.split_ascii_whitespace().next()?.parse().ok()?;
+        let at = self.now().checked_sub(SignedDuration::try_from_secs_f64(seconds).ok()?).ok()?;
+        Some(Boot { id, at })
+    }
+}
+
+/// Randomness fit for secrets, seeded by the operating system.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct SystemEntropy;
+
+impl Entropy for SystemEntropy {
+    #[allow(clippy::disallowed_methods, reason = "the one place that draws real randomness")]
+    fn fill(&self, bytes: &mut [u8]) {
+        rand::rng().fill_bytes(bytes);
+    }
+}

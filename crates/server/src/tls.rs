@@ -1,0 +1,230 @@
+//! The API's own certificate: configured, or self-made where the API is served beyond loopback.
+
+use std::{
+    fmt, fs,
+    net::SocketAddr,
+    path::{Path, PathBuf},
+    sync::{Arc, PoisonError, RwLock},
+    time::Duration,
+};
+
+use anyhow::{Context, Result};
+use cetcd_core::{Clock, certificates::Validity};
+use cetcd_host::files::{private_dir, write_private};
+use cetcd_pki::{Authority, CA_LIFE, LeafRequest, inspect};
+use jiff::Timestamp;
+use rustls::{
+    ServerConfig,
+    crypto::ring,
+    pki_types::{CertificateDer, PrivateKeyDer, pem::PemObject},
+    server::{ClientHello, ResolvesServerCert},
+    sign::CertifiedKey,
+};
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::settings::Settings;
+
+/// How often it is checked whether the certificate is another, as where a program renews it.
+const POLL_EVERY: Duration = Duration::from_secs(60);
+
+/// The certificate that the API presents, from where it is read.
+pub struct Presented {
+    files: Option<(PathBuf, PathBuf)>,
+    dir: PathBuf,
+    address: SocketAddr,
+    clock: Arc<dyn Clock>,
+    current: RwLock<(Pem, Arc<CertifiedKey>)>,
+}
+
+/// A chain and its key.
+type Pem = (Vec<u8>, Vec<u8>);
+
+impl Presented {
+    /// What is configured; else self-made, but on loopback: there it is `None`, for plain http.
+    pub fn read(
+        settings: &Settings,
+        dir: &Path,
+        address: SocketAddr,
+        clock: Arc<dyn Clock>,
+    ) -> Result<Option<Arc<Self>>> {
+        let files = settings.tls.cert.clone().zip(settings.tls.key.clone());
+        if files.is_none() && address.ip().is_loopback() {
+            return Ok(None);
+        }
+        let dir = dir.join("tls");
+        let pem = pem(files.as_ref(), &dir, address, clock.now())?;
+        let key = certified(&pem)?;
+        Ok(Some(Arc::new(Self { files, dir, address, clock, current: RwLock::new((pem, Arc::new(key))) })))
+    }
+
+    /// How to serve with it.
+    pub fn server_config(self: &Arc<Self>) -> Result<Arc<ServerConfig>> {
+        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_cert_resolver(Arc::clone(self) as Arc<dyn ResolvesServerCert>);
+        Ok(Arc::new(config))
+    }
+
+    /// Presents what the files hold now. What cannot be used leaves everything as it is. Answers whether it is another.
+    fn reload(&self) -> Result<bool> {
+        let pem = pem(self.files.as_ref(), &self.dir, self.address, self.clock.now())?;
+        if self.current.read().unwrap_or_else(PoisonError::into_inner).0 == pem {
+            return Ok(false);
+        }
+        let key = certified(&pem)?;
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = (pem, Arc::new(key));
+        tracing::info!("the API now serves a new certificate");
+        Ok(true)
+    }
+}
+
+impl fmt::Debug for Presented {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Presented").field("files", &self.files).finish_non_exhaustive()
+    }
+}
+
+impl ResolvesServerCert for Presented {
+    fn resolve(&self, _: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        Some(Arc::clone(&self.current.read().unwrap_or_else(PoisonError::into_inner).1))
+    }
+}
+
+/// Reads the certificate anew when it is asked to, and every minute, until `stop`. After each change `renewed` is called.
+pub async fn keep_current(
+    presented: Option<Arc<Presented>>,
+    renewed: impl Fn() -> Result<()>,
+    reload: Arc<Notify>,
+    stop: CancellationToken,
+) {
+    let (mut said, mut untold) = (String::new(), false);
+    loop {
+        tokio::select! {
+            () = stop.cancelled() => return,
+            () = reload.notified() => said.clear(),
+            () = tokio::time::sleep(POLL_EVERY) => {}
+        }
+        let Some(presented) = presented.clone() else { continue };
+        let reloaded = tokio::task::spawn_blocking(move || presented.reload()).await;
+        let mut trouble = String::new();
+        match reloaded.map_err(anyhow::Error::from).flatten() {
+            Ok(is_another) => untold |= is_another,
+            Err(error) => {
+                trouble =
+                    format!("the API keeps its current certificate, because the new one cannot be used: {error:#}");
+            }
+        }
+        if untold {
+            match renewed() {
+                Ok(()) => untold = false,
+                Err(error) => trouble = format!("cannot give the API's new certificate to Prometheus yet: {error:#}"),
+            }
+        }
+        if !trouble.is_empty() && trouble != said {
+            tracing::error!("{trouble}");
+        }
+        said = trouble;
+    }
+}
+
+fn pem(files: Option<&(PathBuf, PathBuf)>, dir: &Path, address: SocketAddr, now: Timestamp) -> Result<Pem> {
+    let read = |path: &Path| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
+    match files {
+        Some((cert, key)) => Ok((read(cert)?, read(key)?)),
+        None => self_made(dir, address, now),
+    }
+}
+
+fn certified((cert, key): &Pem) -> Result<CertifiedKey> {
+    let chain = CertificateDer::pem_slice_iter(cert)
+        .collect::<Result<Vec<_>, _>>()
+        .context("tls.cert is not a PEM certificate")?;
+    let key = PrivateKeyDer::from_pem_slice(key).context("tls.key is not a PEM private key")?;
+    CertifiedKey::from_der(chain, key, &ring::default_provider()).context("tls.cert and tls.key do not match")
+}
+
+/// The CA and the certificate under `dir`, made where they are missing, near their end, or for another address.
+fn self_made(dir: &Path, address: SocketAddr, now: Timestamp) -> Result<(Vec<u8>, Vec<u8>)> {
+    let (ca_cert, ca_key) = (dir.join("ca.crt"), dir.join("ca.key"));
+    let (cert, key) = (dir.join("server.crt"), dir.join("server.key"));
+    private_dir(dir)?;
+    let present = (fs::read_to_string(&ca_cert), fs::read_to_string(&ca_key));
+    let authority = if let (Ok(cert), Ok(key)) = present {
+        let known = Authority::from_pem(&cert, &key)?;
+        let validity = Validity { from: known.info().not_before, until: known.info().not_after };
+        if validity.holds(now) {
+            known
+        } else {
+            let extended = known.extended(now, CA_LIFE)?;
+            write_private(&ca_cert, extended.cert_pem().as_bytes())?;
+            tracing::warn!(ca = %ca_cert.display(), "the API's CA was not valid at this machine's current time and has been renewed; give it to clients \
+                 that verify the API");
+            extended
+        }
+    } else {
+        let authority = Authority::create("cetcd API", now, CA_LIFE)?;
+        write_private(&ca_key, authority.key_pem().as_bytes())?;
+        write_private(&ca_cert, authority.cert_pem().as_bytes())?;
+        tracing::info!(ca = %ca_cert.display(), "created a CA for the API; give it to clients that verify the API");
+        authority
+    };
+    let mut ips = vec![std::net::IpAddr::from([127, 0, 0, 1])];
+    if !address.ip().is_unspecified() {
+        ips.push(address.ip());
+    }
+    if let (Ok(present), Ok(present_key)) = (fs::read_to_string(&cert), fs::read(&key)) {
+        let good = inspect(&present).is_ok_and(|info| {
+            let validity = Validity { from: info.not_before, until: info.not_after };
+            !validity.is_due(now) && ips.iter().all(|ip| info.ips.contains(ip))
+        });
+        if good {
+            return Ok((present.into_bytes(), present_key));
+        }
+    }
+    let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let names = ["localhost", host.trim()].map(str::to_owned);
+    let names = names.into_iter().filter(|name| cetcd_pki::check_dns_name(name).is_ok());
+    let leaf = authority.issue_server(&LeafRequest::new(now).dns(names).ips(ips))?;
+    write_private(&key, leaf.key_pem.as_bytes())?;
+    write_private(&cert, leaf.cert_pem.as_bytes())?;
+    Ok((leaf.cert_pem.into_bytes(), leaf.key_pem.as_bytes().to_vec()))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use crate::system::MachineClock;
+
+    fn write(cert: &Path, key: &Path) {
+        let now = Timestamp::now();
+        let authority = Authority::create("of a test", now, CA_LIFE).unwrap();
+        let leaf = authority.issue_server(&LeafRequest::new(now).dns(["localhost".to_owned()])).unwrap();
+        fs::write(cert, leaf.cert_pem).unwrap();
+        fs::write(key, leaf.key_pem.as_bytes()).unwrap();
+    }
+
+    #[test]
+    fn a_renewed_certificate_is_presented_and_one_that_does_not_fit_is_not() {
+        let folder = tempfile::tempdir().unwrap();
+        let (cert, key) = (folder.path().join("tls.crt"), folder.path().join("tls.key"));
+        write(&cert, &key);
+        let mut settings = Settings::default();
+        (settings.tls.cert, settings.tls.key) = (Some(cert.clone()), Some(key.clone()));
+        let address = "127.0.0.1:8379".parse().unwrap();
+        let presented = Presented::read(&settings, folder.path(), address, Arc::new(MachineClock)).unwrap().unwrap();
+        let shown = || presented.current.read().unwrap().1.cert.clone();
+        let first = shown();
+        write(&cert, &key);
+        presented.reload().unwrap();
+        let second = shown();
+        assert_ne!(first, second);
+        // Half of a renewal.
+        write(&cert, &folder.path().join("not yet there"));
+        assert!(format!("{:#}", presented.reload().unwrap_err()).contains("tls.cert and tls.key do not match"));
+        assert_eq!(shown(), second);
+    }
+}

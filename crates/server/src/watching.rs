@@ -1,0 +1,99 @@
+//! Prometheus for instances: what is offered by the settings, and running it.
+
+use std::{
+    fs,
+    net::{IpAddr, SocketAddr},
+    path::Path,
+    sync::Arc,
+};
+
+use anyhow::{Context, Result};
+use cetcd_prometheus::{Options, ProcessWatchers, Service};
+use cetcd_runtime_process::{CommandLine, ServiceOptions, Services};
+use cetcd_service::PrometheusCatalogue;
+use tokio::sync::watch;
+
+use crate::settings::Settings;
+
+/// What the API can offer.
+pub fn catalogue(settings: &Settings) -> Result<PrometheusCatalogue> {
+    let external = settings.prometheus.elsewhere()?;
+    Ok(PrometheusCatalogue {
+        can_run: settings.prometheus.program()?.is_some(),
+        grafana: settings.grafana.program().is_some(),
+        external: external.into_iter().map(|(id, external)| (id, external.url)).collect(),
+    })
+}
+
+/// Runs Prometheus instances below `dir`, and adopts those that run. `service` is where they reach the API, and `proxy` runs
+/// what they reach members through.
+pub async fn watchers(
+    settings: &Settings,
+    dir: &Path,
+    service: watch::Receiver<Service>,
+    session_wrapper: Option<CommandLine>,
+    proxy: CommandLine,
+) -> Result<Arc<ProcessWatchers>> {
+    let mut options = ServiceOptions::new(dir.join("runtime").join("prometheus"));
+    options.session_wrapper = session_wrapper;
+    let binaries = [
+        ("prometheus", settings.prometheus.program()?),
+        ("grafana", settings.grafana.program().map(|grafana| grafana.binary)),
+    ];
+    let name = |path: std::path::PathBuf| path.file_name().map(|name| name.to_string_lossy().into_owned());
+    options.programs = binaries.into_iter().filter_map(|(of, path)| Some((of, path.and_then(name)?))).collect();
+    // Like the endpoint it is known by its first argument.
+    options.programs.insert("metrics-proxy", "metrics-proxy".to_owned());
+    let services = Services::open(options).await?;
+    let options = Options {
+        binary: settings.prometheus.program()?,
+        grafana: settings.grafana.program(),
+        service,
+        interval_seconds: settings.prometheus.scrape_interval_seconds,
+        external: settings.prometheus.elsewhere()?,
+        proxy,
+    };
+    Ok(ProcessWatchers::new(options, services))
+}
+
+/// Where a process of this host reaches the API, which is served at `address`, and the CA that verifies it.
+pub fn service(settings: &Settings, dir: &Path, address: SocketAddr, tls: bool) -> Result<Service> {
+    let ip = if address.ip().is_unspecified() { [127, 0, 0, 1].into() } else { address.ip() };
+    let address = SocketAddr::new(ip, address.port());
+    if !tls {
+        return Ok(Service { url: format!("http://{address}"), ca: None, name: None });
+    }
+    let ca = settings.tls.cert.clone().unwrap_or_else(|| dir.join("tls").join("ca.crt"));
+    let ca = fs::read_to_string(&ca).with_context(|| format!("cannot read {}", ca.display()))?;
+    let name = other_name(&ca, ip);
+    Ok(Service { url: format!("https://{address}"), ca: Some(ca), name })
+}
+
+/// A name or an address that the certificate is for, where it is not for `ip`.
+fn other_name(certificate: &str, ip: IpAddr) -> Option<String> {
+    let info = cetcd_pki::inspect(certificate).ok().filter(|info| !info.ips.contains(&ip))?;
+    // Any first label does for a wildcard.
+    let name = info.dns.first().map(|name| name.replacen('*', "cetcd", 1));
+    name.or_else(|| info.ips.first().map(IpAddr::to_string))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_certificate_without_the_address_is_verified_by_a_name_that_it_has() {
+        let now = jiff::Timestamp::now();
+        let authority = cetcd_pki::Authority::create("test", now, cetcd_pki::CA_LIFE).unwrap();
+        let here = IpAddr::from([127, 0, 0, 1]);
+        let name_of = |dns: &[&str], ips: &[IpAddr]| {
+            let wanted = cetcd_pki::LeafRequest::new(now).dns(dns.iter().copied()).ips(ips.iter().copied());
+            other_name(&authority.issue_server(&wanted).unwrap().cert_pem, here)
+        };
+        assert_eq!(name_of(&["cetcd.example.com"], &[]).as_deref(), Some("cetcd.example.com"));
+        assert_eq!(name_of(&["*.example.com"], &[]).as_deref(), Some("cetcd.example.com"));
+        assert_eq!(name_of(&[], &[IpAddr::from([192, 0, 2, 1])]).as_deref(), Some("192.0.2.1"));
+        assert_eq!(name_of(&["cetcd.example.com"], &[here]), None);
+        assert_eq!(other_name(authority.cert_pem(), here), None);
+    }
+}
