@@ -10,6 +10,7 @@ use cetcd_core::{InstanceId, certificates::Validity, epoch::Leadership};
 use cetcd_pki::{Authority, CA_LIFE, LeafRequest, tls::Presents};
 use cetcd_runtime::Error;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::Secret;
 use rustls::ClientConfig;
 use serde_json::json;
 use tokio::sync::broadcast;
@@ -17,7 +18,7 @@ use tokio::sync::broadcast;
 use crate::{
     failed,
     manifests::AGENT_PORT,
-    object::{Object, VALIDITY},
+    object::{Object, VALIDITY, texts},
 };
 
 /// Three heartbeats. Clients are sent to a node that is cut off until this has passed.
@@ -56,10 +57,13 @@ impl Agents {
         let leaf = self.authority.issue_server(&LeafRequest::new(now).dns([host_name(secret)])).map_err(refused)?;
         let validity =
             Validity { from: cetcd_pki::inspect(&leaf.cert_pem).map_err(refused)?.not_before, until: leaf.not_after };
-        let mut secret = secret.clone();
-        secret.json["stringData"] =
-            json!({ CA: self.authority.cert_pem(), CERTIFICATE: leaf.cert_pem, KEY: *leaf.key_pem });
-        secret.json["metadata"]["annotations"] = json!({ VALIDITY: json!(validity).to_string() });
+        let files = texts([(CA, self.authority.cert_pem()), (CERTIFICATE, &leaf.cert_pem), (KEY, &leaf.key_pem)]);
+        let mut secret = Object::from(Secret {
+            metadata: secret.metadata().clone(),
+            string_data: Some(files),
+            ..Default::default()
+        });
+        secret.annotate(VALIDITY, &json!(validity).to_string());
         Ok(secret)
     }
 

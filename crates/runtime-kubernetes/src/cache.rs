@@ -19,7 +19,7 @@ use tokio::sync::{broadcast, watch};
 
 use crate::{
     failed, lock,
-    object::{INSTANCE, Kind, Object, Present, text},
+    object::{INSTANCE, Kind, Object, Present},
 };
 
 /// How many changes are kept for a receiver.
@@ -66,7 +66,7 @@ impl Cache {
 
     /// Whether a pod is being evicted, or will be soon.
     pub fn is_drained(&self, pod: &Object) -> bool {
-        pod.is_terminating() || lock(&self.tables).cordoned.contains(text(&pod.json["spec"]["nodeName"]))
+        pod.is_terminating() || pod.node().is_some_and(|node| lock(&self.tables).cordoned.contains(node))
     }
 
     /// Waits until `holds`, for `longest` at the most.
@@ -81,8 +81,13 @@ impl Cache {
         let config = watcher::Config::default();
         let config =
             if kind == Kind::Node { config.fields("spec.unschedulable=true") } else { config.labels(INSTANCE) };
-        let (mut events, mut listed, mut is_failing) = (watcher::watcher(api, config).boxed(), Vec::new(), false);
+        let watch = || watcher::watcher(api.clone(), config.clone()).boxed();
+        let (mut events, mut listed, mut is_failing) = (watch(), Vec::new(), false);
         while let Some(event) = events.next().await {
+            let event = event.map_err(|error| error.to_string()).and_then(|event| {
+                // Skipping an unreadable object would report it as absent, so the list starts again.
+                decode(kind, event).inspect_err(|_| events = watch()).map_err(|error| error.to_string())
+            });
             let was_failing = is_failing;
             is_failing = event.is_err() || (was_failing && matches!(event, Ok(Event::Init)));
             let changed = match event {
@@ -91,20 +96,17 @@ impl Cache {
                     continue;
                 }
                 Ok(Event::InitApply(object)) => {
-                    listed.push(Object::read(kind, object));
+                    listed.push(object);
                     continue;
                 }
                 Ok(Event::InitDone) => lock(&self.tables).replace(&namespace, kind, std::mem::take(&mut listed)),
-                Ok(Event::Apply(object)) => lock(&self.tables).set(Object::read(kind, object), true),
-                Ok(Event::Delete(object)) => lock(&self.tables).set(Object::read(kind, object), false),
+                Ok(Event::Apply(object)) => lock(&self.tables).set(object, true),
+                Ok(Event::Delete(object)) => lock(&self.tables).set(object, false),
                 Err(error) => {
                     if !was_failing {
                         tracing::warn!(namespace, ?kind, %error, "cannot watch Kubernetes objects; using the last known state");
                     }
-                    lock(&self.tables)
-                        .unlisted
-                        .entry((namespace.clone(), kind))
-                        .and_modify(|why| *why = error.to_string());
+                    lock(&self.tables).unlisted.entry((namespace.clone(), kind)).and_modify(|why| *why = error);
                     tokio::time::sleep(if kind == Kind::Node { NODES_AGAIN } else { AGAIN }).await;
                     continue;
                 }
@@ -118,14 +120,23 @@ impl Cache {
     }
 }
 
+fn decode(kind: Kind, event: Event<DynamicObject>) -> Result<Event<Object>, Error> {
+    Ok(match event {
+        Event::Init => Event::Init,
+        Event::InitApply(object) => Event::InitApply(Object::read(kind, object)?),
+        Event::InitDone => Event::InitDone,
+        Event::Apply(object) => Event::Apply(Object::read(kind, object)?),
+        Event::Delete(object) => Event::Delete(Object::read(kind, object)?),
+    })
+}
+
 impl Tables {
     /// Takes in that an object is there or gone. Answers the instances that it concerns.
     fn set(&mut self, object: Object, is_there: bool) -> Vec<InstanceId> {
         let name = object.name().to_owned();
-        if object.kind == Kind::Node {
+        if object.kind() == Kind::Node {
             let is_news = if is_there { self.cordoned.insert(name.clone()) } else { self.cordoned.remove(&name) };
-            let is_on_it =
-                |present: &Present| is_news && present.all(Kind::Pod).any(|pod| pod.json["spec"]["nodeName"] == name);
+            let is_on_it = |present: &Present| is_news && present.all(Kind::Pod).any(|pod| pod.node() == Some(&name));
             return self
                 .instances
                 .iter()
@@ -139,7 +150,7 @@ impl Tables {
         if is_there {
             present.insert(object);
         } else {
-            present.0.remove(&(object.kind, name));
+            present.0.remove(&(object.kind(), name));
         }
         if present.0.is_empty() {
             self.instances.remove(&key);

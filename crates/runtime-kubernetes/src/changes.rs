@@ -10,24 +10,25 @@ use cetcd_core::{
 };
 use cetcd_runtime::Layout;
 use jiff::Timestamp;
+use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, ResourceRequirements};
 use serde_json::{Value, json};
 
 use crate::{
-    manifests::{MEMBER, Manifests, PROXY, SIZE, name},
-    object::{AGENT_IMAGE, DATA, IMAGE, Kind, NO_DATA, Object, QUARANTINED, QUARANTINED_AT, SERVING, VALIDITY, text},
+    manifests::{MEMBER, Manifests, PROXY, SIZE, name, storage},
+    object::{AGENT_IMAGE, DATA, IMAGE, Kind, NO_DATA, Object, QUARANTINED, QUARANTINED_AT, SERVING, VALIDITY},
 };
 
 /// Pods in front of an instance with `endpoint = "proxy"`.
 const PROXIES: usize = 2;
 
 /// What is done to one object.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct Change {
     pub verb: Verb,
     pub object: Object,
 }
 
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq)]
 pub enum Verb {
     /// Only where there is none: a claim that the cache has missed keeps its labels.
     Create,
@@ -35,9 +36,10 @@ pub enum Verb {
     /// A Secret is applied with a new certificate.
     Issue,
     Label(&'static str, &'static str),
-    Patch(Value),
+    /// The object gets the fields that this one sets.
+    Patch(Object),
     /// A pod gets these resources in place, and this annotation; it is deleted where Kubernetes cannot do that.
-    Resize(Value, String),
+    Resize(ResourceRequirements, String),
     Delete,
     /// Without waiting for a kubelet, which may be gone.
     ForceDelete,
@@ -60,7 +62,7 @@ impl fmt::Display for Change {
             Verb::Resize(..) => "resize",
             Verb::Delete | Verb::ForceDelete => "delete",
         };
-        write!(f, "{verb} {:?} {}", self.object.kind, self.object.name())
+        write!(f, "{verb} {:?} {}", self.object.kind(), self.object.name())
     }
 }
 
@@ -75,9 +77,23 @@ fn has_all(found: &Value, wanted: &Value) -> bool {
     }
 }
 
+fn is_up_to_date(found: &Object, wanted: &Object) -> bool {
+    let has_same_rules = match (found, wanted) {
+        (Object::NetworkPolicy(found), Object::NetworkPolicy(wanted)) => found.spec == wanted.spec,
+        _ => true,
+    };
+    has_same_rules && has_all(&json!(found), &json!(wanted))
+}
+
+/// A patch of a member's container.
+pub fn container_patch(fields: Container) -> Object {
+    let containers = vec![Container { name: MEMBER.to_owned(), ..fields }];
+    Pod { spec: Some(PodSpec { containers, ..Default::default() }), ..Default::default() }.into()
+}
+
 /// Such a pod does not come back.
 fn has_ended(pod: &Object) -> bool {
-    ["Succeeded", "Failed"].contains(&text(&pod.json["status"]["phase"])) && !pod.is_terminating()
+    ["Succeeded", "Failed"].contains(&pod.phase()) && !pod.is_terminating()
 }
 
 /// What is known of the agents of an instance, by the names of their pods.
@@ -158,7 +174,7 @@ impl Manifests<'_> {
 
     /// Applies an object unless it is so.
     pub fn keep(&self, wanted: Object) -> Option<Change> {
-        let is_so = self.found(&wanted).is_some_and(|found| has_all(&found.json, &wanted.json));
+        let is_so = self.found(&wanted).is_some_and(|found| is_up_to_date(found, &wanted));
         (!is_so).then_some(Change { verb: Verb::Apply, object: wanted })
     }
 
@@ -173,7 +189,7 @@ impl Manifests<'_> {
     }
 
     fn found(&self, wanted: &Object) -> Option<&Object> {
-        self.present.get(wanted.kind, wanted.name())
+        self.present.get(wanted.kind(), wanted.name())
     }
 
     fn remove(&self, unwanted: &Object) -> Option<Change> {
@@ -209,7 +225,7 @@ impl Manifests<'_> {
     /// What a member left goes, unless its claim may hold its data: a store from an older copy does not know every member.
     fn of_unrecorded(&self, object: &Object) -> Option<Change> {
         let claim = self.present.get(Kind::PersistentVolumeClaim, &name(self.id, object.ordinal()?));
-        match object.kind {
+        match object.kind() {
             _ if claim.is_some_and(Object::may_hold_member) => None,
             // It runs no member of the cluster, and must not keep its claim for as long as its node is away.
             Kind::Pod => Some(Verb::ForceDelete.of(object)),
@@ -236,7 +252,7 @@ impl Manifests<'_> {
                 }
                 Some(found) => {
                     let is_outdated = found.annotation(AGENT_IMAGE) != self.options.agent_image
-                        && (found.json["status"]["phase"] == "Pending" || std::mem::take(&mut may_end_one));
+                        && (found.phase() == "Pending" || std::mem::take(&mut may_end_one));
                     (has_ended(found) || is_outdated).then(|| Verb::Delete.of(found))
                 }
             });
@@ -248,24 +264,28 @@ impl Manifests<'_> {
 /// Only a bound claim can grow, and none can shrink.
 fn grown(found: &Object, wanted: &Object) -> Option<Change> {
     let size = |claim: &Object| claim.annotation(SIZE).parse::<u32>().unwrap_or_default();
-    let fields = json!({ "metadata": { "annotations": { SIZE: wanted.annotation(SIZE) } }, "spec": { "resources": wanted.json["spec"]["resources"] } });
-    (size(found) < size(wanted) && found.json["status"]["phase"] == "Bound").then(|| Verb::Patch(fields).of(found))
+    let mut fields = Object::from(PersistentVolumeClaim { spec: Some(storage(size(wanted))), ..Default::default() });
+    fields.annotate(SIZE, wanted.annotation(SIZE));
+    (size(found) < size(wanted) && found.phase() == "Bound").then(|| Verb::Patch(fields).of(found))
 }
 
 /// Changes the pod of a member that does not run: in place where that can be done, so that it keeps its node.
 fn updated(found: &Object, wanted: &Object, answers: bool) -> Option<Change> {
     let differs = |annotation| found.annotation(annotation) != wanted.annotation(annotation);
-    if differs(AGENT_IMAGE) && (answers || found.json["status"]["phase"] == "Pending") {
+    if differs(AGENT_IMAGE) && (answers || found.phase() == "Pending") {
         return Some(Verb::Delete.of(found));
     }
     let image = wanted.annotation(IMAGE);
     if differs(IMAGE) && !image.is_empty() {
-        let fields = json!({ "metadata": { "annotations": { IMAGE: image } }, "spec": { "containers": [{ "name": MEMBER, "image": image }] } });
+        let mut fields = container_patch(Container { image: Some(image.to_owned()), ..Default::default() });
+        fields.annotate(IMAGE, image);
         return Some(Verb::Patch(fields).of(found));
     }
-    let resources = &wanted.json["spec"]["containers"][0]["resources"];
-    let verb = match resources.get("limits") {
-        Some(_) if answers => Verb::Resize(resources.clone(), wanted.annotation(SIZE).to_owned()),
+    let resources = wanted.pod_spec().and_then(|spec| spec.containers.first()?.resources.as_ref());
+    let verb = match resources {
+        Some(resources) if answers && resources.limits.is_some() => {
+            Verb::Resize(resources.clone(), wanted.annotation(SIZE).to_owned())
+        }
         _ => Verb::Delete,
     };
     differs(SIZE).then(|| verb.of(found))

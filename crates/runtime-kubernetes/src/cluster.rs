@@ -6,10 +6,11 @@ use cetcd_core::InstanceId;
 use cetcd_runtime::Error;
 use kube::{
     Api, Client, Config,
-    api::{DeleteParams, DynamicObject, ListParams, Patch, PatchParams, PostParams, Preconditions},
+    api::{DeleteParams, DynamicObject, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions},
     config::{KubeConfigOptions, Kubeconfig},
 };
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -61,40 +62,50 @@ impl Cluster {
     /// An object as the API server has it now.
     pub async fn get(&self, kind: Kind, namespace: &str, name: &str) -> Result<Option<Object>, Error> {
         let found = ask(format!("read {kind:?} {namespace}/{name}"), self.api(kind, namespace).get_opt(name)).await?;
-        Ok(found.map(|found| Object::read(kind, found)))
+        found.map(|found| Object::read(kind, found)).transpose()
     }
 
     /// The same of all with these labels.
     pub async fn list(&self, kind: Kind, namespace: &str, labels: &str) -> Result<Vec<Object>, Error> {
         let (api, selected) = (self.api(kind, namespace), ListParams::default().labels(labels));
         let found = ask(format!("list each {kind:?} in {namespace}"), api.list(&selected)).await?;
-        Ok(found.into_iter().map(|found| Object::read(kind, found)).collect())
+        found.into_iter().map(|found| Object::read(kind, found)).collect()
     }
 
     /// Fails where there is one of that name.
     pub async fn create(&self, object: &Object) -> Result<Object, Error> {
-        let sent =
-            serde_json::from_value(object.json.clone()).map_err(|error| failed(doing("create", object), error))?;
-        self.write("create", object, self.api(object.kind, object.namespace()).create(&PostParams::default(), &sent))
+        let sent = serde_json::from_value(json!(object)).map_err(|error| failed(doing("create", object), error))?;
+        self.write("create", object, self.api(object.kind(), object.namespace()).create(&PostParams::default(), &sent))
             .await
     }
 
     /// Server-side apply: its fields become as given, also where they were changed by hand.
     pub async fn apply(&self, object: &Object) -> Result<Object, Error> {
-        let (api, ours) = (self.api(object.kind, object.namespace()), PatchParams::apply("cetcd").force());
-        self.write("apply", object, api.patch(object.name(), &ours, &Patch::Apply(&object.json))).await
+        let (api, ours) = (self.api(object.kind(), object.namespace()), PatchParams::apply("cetcd").force());
+        self.write("apply", object, api.patch(object.name(), &ours, &Patch::Apply(object))).await
     }
 
     /// Changes some fields of this very object, or of a subresource of it.
-    pub async fn patch(&self, object: &Object, subresource: Option<&str>, mut fields: Value) -> Result<Object, Error> {
+    pub async fn patch(
+        &self,
+        object: &Object,
+        subresource: Option<&str>,
+        fields: impl Serialize,
+    ) -> Result<Object, Error> {
+        let mut fields = json!(fields);
         fields["metadata"]["uid"] = json!(object.uid());
-        let (api, how) = (self.api(object.kind, object.namespace()), PatchParams::default());
+        let (api, how) = (self.api(object.kind(), object.namespace()), PatchParams::default());
         // A pod's containers are merged by their names.
-        let patch = if object.kind == Kind::Pod { Patch::Strategic(&fields) } else { Patch::Merge(&fields) };
+        let patch = if object.kind() == Kind::Pod { Patch::Strategic(&fields) } else { Patch::Merge(&fields) };
         match subresource {
             Some(part) => self.write("change", object, api.patch_subresource(part, object.name(), &how, &patch)).await,
             None => self.write("change", object, api.patch(object.name(), &how, &patch)).await,
         }
+    }
+
+    /// Sets the fields that `metadata` has. Labels and annotations are merged.
+    pub async fn patch_metadata(&self, object: &Object, metadata: ObjectMeta) -> Result<(), Error> {
+        self.patch(object, None, json!({ "metadata": metadata })).await.map(drop)
     }
 
     /// Sets labels, unless it has them.
@@ -102,18 +113,18 @@ impl Cluster {
         if labels.iter().all(|(name, value)| object.label(name) == *value) {
             return Ok(());
         }
-        let labels: Value = labels.iter().copied().collect();
-        self.patch(object, None, json!({ "metadata": { "labels": labels } })).await.map(drop)
+        let labels = labels.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
+        self.patch_metadata(object, ObjectMeta { labels: Some(labels), ..Default::default() }).await
     }
 
     /// Deletes this very object; a claim only as it was seen. With `force` no kubelet is waited for.
     pub async fn delete(&self, object: &Object, force: bool) -> Result<(), Error> {
-        let resource_version = (object.kind == Kind::PersistentVolumeClaim).then(|| object.version().to_string());
+        let resource_version = (object.kind() == Kind::PersistentVolumeClaim).then(|| object.version().to_string());
         let preconditions = Some(Preconditions { uid: Some(object.uid().to_owned()), resource_version });
         let how =
             DeleteParams { preconditions, grace_period_seconds: force.then_some(0), ..DeleteParams::background() };
         let deleted = async {
-            match self.api(object.kind, object.namespace()).delete(object.name(), &how).await {
+            match self.api(object.kind(), object.namespace()).delete(object.name(), &how).await {
                 Err(kube::Error::Api(status)) if status.is_not_found() => Ok(()),
                 deleted => deleted.map(drop),
             }
@@ -130,7 +141,7 @@ impl Cluster {
         object: &Object,
         request: impl Future<Output = kube::Result<DynamicObject>>,
     ) -> Result<Object, Error> {
-        let written = Object::read(object.kind, ask(doing(verb, object), request).await?);
+        let written = Object::read(object.kind(), ask(doing(verb, object), request).await?)?;
         self.until_seen(&written, |seen| seen.is_some_and(|seen| seen.version() >= written.version())).await;
         Ok(written)
     }
@@ -138,14 +149,16 @@ impl Cluster {
     async fn until_seen(&self, object: &Object, is_seen: impl Fn(Option<&Object>) -> bool) {
         let Some(id) = InstanceId::parse(object.label(INSTANCE)) else { return };
         let is_cached = || {
-            self.cache.of(object.namespace(), &id).is_ok_and(|present| is_seen(present.get(object.kind, object.name())))
+            self.cache
+                .of(object.namespace(), &id)
+                .is_ok_and(|present| is_seen(present.get(object.kind(), object.name())))
         };
         self.cache.until(TIMEOUT, is_cached).await;
     }
 }
 
 fn doing(verb: &str, object: &Object) -> String {
-    format!("{verb} {:?} {}/{}", object.kind, object.namespace(), object.name())
+    format!("{verb} {:?} {}/{}", object.kind(), object.namespace(), object.name())
 }
 
 async fn ask<T>(doing: String, request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {

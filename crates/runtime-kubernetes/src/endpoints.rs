@@ -22,7 +22,7 @@ use tokio::{
 use crate::{
     failed,
     manifests::{CLIENT_PORT, PROXY, name},
-    object::{Kind, Object, Present, Route, text},
+    object::{Kind, Object, Present, ROUTE, Route},
     runtime::Runtime,
 };
 
@@ -34,13 +34,10 @@ const POLL_EVERY: Duration = Duration::from_millis(100);
 
 /// The address that a load balancer has given a Service. Where that is a name, the Service's own stands for it in the records.
 fn public_address(service: &Object) -> Option<PublicAddress> {
-    let ingress = service.json["status"]["loadBalancer"]["ingress"].get(0)?;
-    let address = text(&ingress["ip"]).parse().ok().or_else(|| service.cluster_ip())?;
-    Some(PublicAddress {
-        listen: SocketAddr::new(address, CLIENT_PORT),
-        name: ingress["hostname"].as_str().map(str::to_owned),
-        opened: false,
-    })
+    let Object::Service(typed) = service else { return None };
+    let ingress = typed.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
+    let address = ingress.ip.as_ref().and_then(|ip| ip.parse().ok()).or_else(|| service.cluster_ip())?;
+    Some(PublicAddress { listen: SocketAddr::new(address, CLIENT_PORT), name: ingress.hostname.clone(), opened: false })
 }
 
 impl Runtime {
@@ -76,7 +73,8 @@ impl Runtime {
             let anchor = present
                 .anchor()
                 .ok_or_else(|| failed(format!("change the ConfigMap {}", self.id), "it does not exist"))?;
-            let fields = json!({ "data": { "route": route.as_ref().map(|route| json!(route).to_string()) } });
+            // A null removes the key, which the type of a ConfigMap cannot express.
+            let fields = json!({ "data": { ROUTE: route.as_ref().map(|route| json!(route).to_string()) } });
             let anchor = self.shared.cluster.patch(anchor, None, fields).await?;
             present.insert(anchor);
         }

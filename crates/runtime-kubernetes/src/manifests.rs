@@ -1,20 +1,37 @@
 //! What the objects of an instance should be. No I/O.
 
-use std::net::IpAddr;
+mod pods;
+
+use std::{collections::BTreeMap, net::IpAddr};
 
 use cetcd_core::{
     Instance, InstanceId,
-    instance::Resources,
     internet::PublicRoute,
     member::METRICS_PORT,
     network::{EndpointKind, OnKubernetes, Subnet, Vpc},
     status::MemberRecord,
 };
-use serde_json::{Value, json};
+use k8s_openapi::{
+    api::{
+        core::v1::{
+            ConfigMap, PersistentVolumeClaim, PersistentVolumeClaimSpec, Secret, Service, ServicePort, ServiceSpec,
+            VolumeResourceRequirements,
+        },
+        networking::v1::{
+            NetworkPolicy, NetworkPolicyIngressRule, NetworkPolicyPeer, NetworkPolicyPort, NetworkPolicySpec,
+        },
+        policy::v1::{PodDisruptionBudget, PodDisruptionBudgetSpec},
+    },
+    apimachinery::pkg::{
+        api::resource::Quantity,
+        apis::meta::v1::{LabelSelector, ObjectMeta, OwnerReference},
+        util::intstr::IntOrString,
+    },
+};
 
 use crate::{
     Options,
-    object::{AGENT_IMAGE, DATA, IMAGE, INSTANCE, Kind, NO_DATA, ORDINAL, Object, Present, ROLE, SERVING},
+    object::{DATA, INSTANCE, NO_DATA, ORDINAL, Object, Present, ROLE, SERVING, texts},
 };
 
 pub const CLIENT_PORT: u16 = 2379;
@@ -27,10 +44,6 @@ pub const JOB: &str = "job";
 
 /// Annotation of a member's pod and of its claim: the resources that were asked for, which Kubernetes writes in its own way.
 pub const SIZE: &str = "cetcd/size";
-
-/// What images without a distribution call nonroot.
-const USER: u32 = 65532;
-const ZONE: &str = "topology.kubernetes.io/zone";
 
 /// Makes the objects of one instance.
 #[derive(Clone, Copy)]
@@ -46,44 +59,63 @@ pub fn name(id: &InstanceId, suffix: impl std::fmt::Display) -> String {
     format!("{id}-{suffix}")
 }
 
-fn port(name: &str, port: u16) -> Value {
-    json!({ "name": name, "port": port, "targetPort": port })
+type Labels = BTreeMap<String, String>;
+
+fn number(port: u16) -> IntOrString {
+    IntOrString::Int(port.into())
 }
 
-/// Without limits a member still asks for something, so that it is not the first to be evicted.
-pub fn resources(limits: Option<Resources>) -> Value {
-    let Some(Resources { cpu, memory_gib }) = limits else {
-        return json!({ "requests": { "cpu": "50m", "memory": "128Mi" } });
-    };
-    let both = json!({ "cpu": cpu.to_string(), "memory": format!("{memory_gib}Gi") });
-    json!({ "requests": both, "limits": both })
+fn port(name: &str, port: u16) -> ServicePort {
+    ServicePort {
+        name: Some(name.to_owned()),
+        port: port.into(),
+        target_port: Some(number(port)),
+        ..Default::default()
+    }
+}
+
+fn matching(labels: Labels) -> LabelSelector {
+    LabelSelector { match_labels: Some(labels), ..Default::default() }
 }
 
 impl Manifests<'_> {
-    fn object(&self, kind: Kind, name: &str, mut labels: Value, rest: Value) -> Object {
-        (labels[INSTANCE], labels["app.kubernetes.io/managed-by"]) = (json!(self.id), json!("cetcd"));
-        let mut metadata = json!({ "name": name, "namespace": self.on.namespace, "labels": labels });
-        // Data leaves only by our own deletion.
-        if let Some(anchor) =
-            self.present.anchor().filter(|_| ![Kind::ConfigMap, Kind::PersistentVolumeClaim].contains(&kind))
-        {
-            // `kubectl drain` refuses pods without a controller.
-            metadata["ownerReferences"] = json!([{ "apiVersion": "v1", "kind": "ConfigMap", "name": self.id, "uid": anchor.uid(), "controller": true }]);
+    /// Metadata without an owner, so that garbage collection never deletes the object.
+    fn unowned(&self, name: &str, mut labels: Labels) -> ObjectMeta {
+        labels.extend(texts([(INSTANCE, self.id.as_str()), ("app.kubernetes.io/managed-by", "cetcd")]));
+        ObjectMeta {
+            name: Some(name.to_owned()),
+            namespace: Some(self.on.namespace.clone()),
+            labels: Some(labels),
+            ..Default::default()
         }
-        Object::new(kind, metadata, rest)
     }
 
-    fn of_role(&self, role: &str) -> Value {
-        json!({ INSTANCE: self.id, ROLE: role })
+    /// Metadata of an object that the anchor owns.
+    fn owned(&self, name: &str, labels: Labels) -> ObjectMeta {
+        let owner = self.present.anchor().map(|anchor| OwnerReference {
+            api_version: "v1".to_owned(),
+            kind: "ConfigMap".to_owned(),
+            name: self.id.to_string(),
+            uid: anchor.uid().to_owned(),
+            // `kubectl drain` refuses pods without a controller.
+            controller: Some(true),
+            block_owner_deletion: None,
+        });
+        ObjectMeta { owner_references: owner.map(|owner| vec![owner]), ..self.unowned(name, labels) }
     }
 
-    fn of_member(&self, ordinal: u32) -> Value {
-        json!({ INSTANCE: self.id, ROLE: MEMBER, ORDINAL: ordinal.to_string() })
+    fn of_role(&self, role: &str) -> Labels {
+        texts([(INSTANCE, self.id.as_str()), (ROLE, role)])
+    }
+
+    fn of_member(&self, ordinal: u32) -> Labels {
+        texts([(INSTANCE, self.id.as_str()), (ROLE, MEMBER), (ORDINAL, &ordinal.to_string())])
     }
 
     /// The pods that clients connect to.
-    fn serving(&self) -> Value {
-        json!({ INSTANCE: self.id, ROLE: if self.on.endpoint == EndpointKind::Proxy { PROXY } else { MEMBER }, SERVING: "true" })
+    fn serving(&self) -> Labels {
+        let role = if self.on.endpoint == EndpointKind::Proxy { PROXY } else { MEMBER };
+        texts([(INSTANCE, self.id.as_str()), (ROLE, role), (SERVING, "true")])
     }
 
     fn network(&self, instance: &Instance, record: &MemberRecord) -> Option<(&Vpc, &Subnet)> {
@@ -92,56 +124,80 @@ impl Manifests<'_> {
     }
 
     pub fn anchor(&self) -> Object {
-        self.object(Kind::ConfigMap, self.id.as_str(), json!({}), json!({}))
+        ConfigMap { metadata: self.unowned(self.id.as_str(), Labels::new()), ..Default::default() }.into()
     }
 
-    /// A Service that is made again gets the address that it had: that is in certificates and peer URLs.
-    fn service(&self, name: &str, labels: Value, mut spec: Value, address: Option<IpAddr>) -> Object {
-        if let Some(address) = address {
-            spec["clusterIP"] = json!(address);
+    /// A recreated Service gets its former address, which is in certificates and peer URLs.
+    fn service(&self, name: &str, labels: Labels, spec: ServiceSpec, address: Option<IpAddr>) -> Object {
+        let spec = ServiceSpec { cluster_ip: address.map(|address| address.to_string()), ..spec };
+        Service { metadata: self.owned(name, labels), spec: Some(spec), status: None }.into()
+    }
+
+    fn for_clients(&self) -> ServiceSpec {
+        ServiceSpec {
+            selector: Some(self.serving()),
+            ports: Some(vec![port("client", CLIENT_PORT)]),
+            ..Default::default()
         }
-        self.object(Kind::Service, name, labels, json!({ "spec": spec }))
     }
 
     pub fn endpoint(&self, address: Option<IpAddr>) -> Object {
-        let spec = json!({ "selector": self.serving(), "ports": [port("client", CLIENT_PORT)] });
-        self.service(self.id.as_str(), json!({}), spec, address)
+        self.service(self.id.as_str(), Labels::new(), self.for_clients(), address)
     }
 
     /// Without a route it selects no pod: no source ranges would mean every network.
     pub fn public(&self, route: Option<&PublicRoute>) -> Object {
-        // The ranges do not guard a node port.
-        let mut spec = json!({
-            "type": "LoadBalancer", "allocateLoadBalancerNodePorts": false,
-            "selector": self.of_role("none"), "ports": [port("client", CLIENT_PORT)],
-        });
-        if let Some(route) = route.filter(|route| !route.allowed.is_empty()) {
-            (spec["selector"], spec["loadBalancerSourceRanges"]) = (self.serving(), json!(route.allowed));
-        }
-        self.service(&name(self.id, "public"), json!({}), spec, None)
+        let route = route.filter(|route| !route.allowed.is_empty());
+        let spec = ServiceSpec {
+            type_: Some("LoadBalancer".to_owned()),
+            // The ranges do not guard a node port.
+            allocate_load_balancer_node_ports: Some(false),
+            selector: Some(if route.is_some() { self.serving() } else { self.of_role("none") }),
+            load_balancer_source_ranges: route.map(|route| route.allowed.iter().map(ToString::to_string).collect()),
+            ..self.for_clients()
+        };
+        self.service(&name(self.id, "public"), Labels::new(), spec, None)
     }
 
     pub fn member_service(&self, ordinal: u32, address: Option<IpAddr>) -> Object {
-        let ports = [port("client", CLIENT_PORT), port("peer", PEER_PORT)];
-        let spec = json!({ "selector": self.of_member(ordinal), "ports": ports, "publishNotReadyAddresses": true });
+        let spec = ServiceSpec {
+            selector: Some(self.of_member(ordinal)),
+            ports: Some(vec![port("client", CLIENT_PORT), port("peer", PEER_PORT)]),
+            publish_not_ready_addresses: Some(true),
+            ..Default::default()
+        };
         self.service(&name(self.id, ordinal), self.of_member(ordinal), spec, address)
     }
 
     /// `maxUnavailable` would allow no eviction at all of pods that no workload counts.
     pub fn budget(&self, role: &str, available: usize) -> Object {
-        let spec = json!({
-            "minAvailable": available, "unhealthyPodEvictionPolicy": "AlwaysAllow", "selector": { "matchLabels": self.of_role(role) },
-        });
-        self.object(Kind::PodDisruptionBudget, &name(self.id, role), json!({}), json!({ "spec": spec }))
+        let spec = PodDisruptionBudgetSpec {
+            min_available: Some(IntOrString::Int(i32::try_from(available).unwrap_or(i32::MAX))),
+            unhealthy_pod_eviction_policy: Some("AlwaysAllow".to_owned()),
+            selector: Some(matching(self.of_role(role))),
+            ..Default::default()
+        };
+        let metadata = self.owned(&name(self.id, role), Labels::new());
+        PodDisruptionBudget { metadata, spec: Some(spec), status: None }.into()
     }
 
+    /// Includes Kubernetes' defaults, because its `spec` is compared whole: a rule without sources admits everyone.
     pub fn network_policy(&self, is_public: bool) -> Object {
-        let namespace =
-            |name: &String| json!({ "namespaceSelector": { "matchLabels": { "kubernetes.io/metadata.name": name } } });
-        let pods = |role| json!({ "podSelector": { "matchLabels": self.of_role(role) } });
-        let rule = |port: u16, from: Option<Vec<Value>>| json!({ "ports": [{ "port": port }], "from": from });
+        let namespace = |name: &String| NetworkPolicyPeer {
+            namespace_selector: Some(matching(texts([("kubernetes.io/metadata.name", name)]))),
+            ..Default::default()
+        };
+        let pods = |role| NetworkPolicyPeer { pod_selector: Some(matching(self.of_role(role))), ..Default::default() };
+        let rule = |port: u16, from: Option<Vec<NetworkPolicyPeer>>| {
+            let port = NetworkPolicyPort { port: Some(number(port)), protocol: Some("TCP".to_owned()), end_port: None };
+            NetworkPolicyIngressRule { ports: Some(vec![port]), from }
+        };
         let control = self.options.control_namespace.as_ref().map(namespace);
-        let labelled = json!({ "namespaceSelector": {}, "podSelector": { "matchLabels": { format!("client.cetcd/{}", self.id): "true" } } });
+        let labelled = NetworkPolicyPeer {
+            namespace_selector: Some(LabelSelector::default()),
+            pod_selector: Some(matching(texts([(&format!("client.cetcd/{}", self.id), "true")]))),
+            ip_block: None,
+        };
         let clients = control
             .clone()
             .filter(|_| self.options.labelled_clients && !is_public)
@@ -153,119 +209,45 @@ impl Manifests<'_> {
         ];
         ingress
             .extend(self.options.metrics_namespace.iter().map(|name| rule(METRICS_PORT, Some(vec![namespace(name)]))));
-        let spec = json!({ "podSelector": { "matchLabels": { INSTANCE: self.id } }, "policyTypes": ["Ingress"], "ingress": ingress });
-        self.object(Kind::NetworkPolicy, self.id.as_str(), json!({}), json!({ "spec": spec }))
+        let spec = NetworkPolicySpec {
+            pod_selector: Some(matching(texts([(INSTANCE, self.id.as_str())]))),
+            policy_types: Some(vec!["Ingress".to_owned()]),
+            ingress: Some(ingress),
+            egress: None,
+        };
+        NetworkPolicy { metadata: self.owned(self.id.as_str(), Labels::new()), spec: Some(spec) }.into()
     }
 
-    /// That of a pod's agent, without its certificate.
+    /// The Secret of a pod's agent, without its certificate.
     pub fn secret(&self, pod: &Object) -> Object {
-        self.object(Kind::Secret, pod.name(), pod.json["metadata"]["labels"].clone(), json!({}))
+        let labels = pod.metadata().labels.clone().unwrap_or_default();
+        Secret { metadata: self.owned(pod.name(), labels), ..Default::default() }.into()
     }
 
+    /// A claim has no owner: only cetcd deletes data.
     pub fn claim(&self, instance: &Instance, record: &MemberRecord) -> Object {
         let size = instance.spec.cluster.disk_size_gb;
         let class = self
             .network(instance, record)
             .and_then(|(vpc, subnet)| subnet.storage_class.as_ref().or(vpc.storage_class.as_ref()));
-        let spec = json!({ "accessModes": ["ReadWriteOncePod"], "storageClassName": class, "resources": { "requests": { "storage": format!("{size}G") } } });
-        let ordinal = record.ordinal;
-        let mut claim = self.object(
-            Kind::PersistentVolumeClaim,
-            &name(self.id, ordinal),
-            self.of_member(ordinal),
-            json!({ "spec": spec }),
-        );
-        claim.json["metadata"]["labels"][DATA] = json!(NO_DATA);
-        claim.json["metadata"]["annotations"] = json!({ SIZE: size.to_string() });
+        let spec = PersistentVolumeClaimSpec {
+            access_modes: Some(vec!["ReadWriteOncePod".to_owned()]),
+            storage_class_name: class.cloned(),
+            ..storage(size)
+        };
+        let metadata = self.unowned(&name(self.id, record.ordinal), self.of_member(record.ordinal));
+        let mut claim = Object::from(PersistentVolumeClaim { metadata, spec: Some(spec), status: None });
+        claim.set_label(DATA, NO_DATA);
+        claim.annotate(SIZE, &size.to_string());
         claim
     }
+}
 
-    /// Its image is empty where the settings name none for its version.
-    pub fn member(&self, instance: &Instance, record: &MemberRecord) -> Object {
-        let name = name(self.id, record.ordinal);
-        let image = self.options.images.get(&record.run.version).map_or("", String::as_str);
-        let mut pod =
-            self.pod(&name, MEMBER, image, json!({ "name": "data", "persistentVolumeClaim": { "claimName": name } }));
-        let metadata = &mut pod.json["metadata"];
-        metadata["labels"][ORDINAL] = json!(record.ordinal.to_string());
-        metadata["annotations"][SIZE] = json!(json!(record.run.resources).to_string());
-        let container = &mut pod.json["spec"]["containers"][0];
-        container["resources"] = resources(record.run.resources);
-        container["ports"] = json!([{ "name": "client", "containerPort": CLIENT_PORT }, { "name": "metrics", "containerPort": METRICS_PORT }]);
-        // Of this member alone. Clients need a full cluster too, to delete keys.
-        let health =
-            json!({ "path": "/health?serializable=true&exclude=NOSPACE&exclude=CORRUPT", "port": METRICS_PORT });
-        container["readinessProbe"] =
-            json!({ "httpGet": health, "periodSeconds": 1, "timeoutSeconds": 3, "failureThreshold": 5 });
-        if let Some(zone) = self.network(instance, record).and_then(|(_, subnet)| subnet.node_zone.as_ref()) {
-            pod.json["spec"]["nodeSelector"] = json!({ ZONE: zone });
-        }
-        pod
-    }
-
-    pub fn proxy(&self, number: usize) -> Object {
-        let name = name(self.id, format_args!("proxy-{number}"));
-        let mut pod = self.pod(&name, PROXY, &self.options.agent_image, json!({ "name": "data", "emptyDir": {} }));
-        pod.json["spec"]["containers"][0]["readinessProbe"] =
-            json!({ "tcpSocket": { "port": CLIENT_PORT }, "periodSeconds": 2 });
-        pod
-    }
-
-    /// It ends by itself where the control plane that made it is gone.
-    pub fn job(&self, purpose: &str, image: &str) -> Object {
-        let mut pod = self.pod(&name(self.id, purpose), JOB, image, json!({ "name": "data", "emptyDir": {} }));
-        pod.json["spec"]["activeDeadlineSeconds"] = json!(3600);
-        pod
-    }
-
-    /// An agent in `image`, as the Pod Security Standard `restricted` wants it.
-    fn pod(&self, name: &str, role: &str, image: &str, data: Value) -> Object {
-        let confined = json!({ "allowPrivilegeEscalation": false, "readOnlyRootFilesystem": true, "capabilities": { "drop": ["ALL"] } });
-        // Nodes that are lost or cordoned do not count, so that a member can be replaced without them.
-        let spread = |key: &str, otherwise: &str| {
-            json!({
-                "maxSkew": 1, "topologyKey": key, "whenUnsatisfiable": otherwise, "nodeTaintsPolicy": "Honor",
-                "labelSelector": { "matchLabels": self.of_role(role) },
-            })
-        };
-        // A pod whose claim is bound may have only one node to go to.
-        let is_bound = self
-            .present
-            .get(Kind::PersistentVolumeClaim, name)
-            .is_some_and(|claim| claim.json["status"]["phase"] == "Bound");
-        let by_node = spread("kubernetes.io/hostname", if is_bound { "ScheduleAnyway" } else { "DoNotSchedule" });
-        let spec = json!({
-            // Variables of Services would be taken for settings.
-            "enableServiceLinks": false,
-            "automountServiceAccountToken": false,
-            "terminationGracePeriodSeconds": 20,
-            "securityContext": {
-                "runAsNonRoot": true, "runAsUser": USER, "runAsGroup": USER, "fsGroup": USER,
-                "fsGroupChangePolicy": "OnRootMismatch", "seccompProfile": { "type": "RuntimeDefault" },
-            },
-            "topologySpreadConstraints": [by_node, spread(ZONE, "ScheduleAnyway")],
-            "initContainers": [{
-                "name": "install", "image": self.options.agent_image,
-                "command": ["/usr/bin/cetcd", "pod", "install", "/agent/cetcd"],
-                "resources": resources(None), "securityContext": confined,
-                "volumeMounts": [{ "name": "agent", "mountPath": "/agent" }],
-            }],
-            "containers": [{
-                "name": role, "image": image,
-                "command": ["/agent/cetcd", "pod", "run", "/data/cetcd", "--certificates=/certificates", format!("--port={AGENT_PORT}")],
-                "resources": resources(None), "securityContext": confined,
-                // Of the agent only: a restart of etcd brings no quorum back.
-                "livenessProbe": { "tcpSocket": { "port": AGENT_PORT }, "periodSeconds": 20, "failureThreshold": 6 },
-                "volumeMounts": [
-                    { "name": "agent", "mountPath": "/agent", "readOnly": true },
-                    { "name": "certificates", "mountPath": "/certificates", "readOnly": true },
-                    { "name": "data", "mountPath": "/data" },
-                ],
-            }],
-            "volumes": [{ "name": "agent", "emptyDir": {} }, { "name": "certificates", "secret": { "secretName": name, "defaultMode": 0o440 } }, data],
-        });
-        let mut pod = self.object(Kind::Pod, name, self.of_role(role), json!({ "spec": spec }));
-        pod.json["metadata"]["annotations"] = json!({ IMAGE: image, AGENT_IMAGE: self.options.agent_image });
-        pod
+/// The part of a claim that requests its size.
+pub fn storage(gigabytes: u32) -> PersistentVolumeClaimSpec {
+    let requests = Some([("storage".to_owned(), Quantity(format!("{gigabytes}G")))].into());
+    PersistentVolumeClaimSpec {
+        resources: Some(VolumeResourceRequirements { requests, limits: None }),
+        ..Default::default()
     }
 }

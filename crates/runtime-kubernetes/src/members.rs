@@ -19,10 +19,7 @@ use tokio::sync::broadcast;
 
 use crate::{
     manifests::{MEMBER, name},
-    object::{
-        AGENT_IMAGE, DATA, INSTANCE, Kind, MEMBER_DATA, NO_DATA, Object, Present, QUARANTINED, QUARANTINED_AT, items,
-        text,
-    },
+    object::{AGENT_IMAGE, DATA, INSTANCE, Kind, MEMBER_DATA, NO_DATA, Object, Present, QUARANTINED, QUARANTINED_AT},
     runtime::Runtime,
 };
 
@@ -39,9 +36,8 @@ fn quarantined_name(claim: &Object) -> Option<String> {
 
 /// Why a pod does not have the resources that it was given.
 fn not_resized(pod: &Object) -> Option<String> {
-    let pending =
-        items(&pod.json["status"]["conditions"]).iter().find(|condition| condition["type"] == "PodResizePending")?;
-    Some(format!("its pod cannot be resized: {}", text(&pending["message"])))
+    let pending = pod.pod_condition("PodResizePending")?;
+    Some(format!("its pod cannot be resized: {}", pending.message.as_deref().unwrap_or_default()))
 }
 
 impl Runtime {

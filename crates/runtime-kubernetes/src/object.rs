@@ -7,10 +7,20 @@ use std::{
 };
 
 use cetcd_core::internet::PublicRoute;
-use k8s_openapi::api::{core::v1 as core, networking::v1::NetworkPolicy, policy::v1::PodDisruptionBudget};
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use cetcd_runtime::Error;
+use k8s_openapi::api::{
+    core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, PodCondition, PodSpec, PodStatus, Secret, Service},
+    networking::v1::NetworkPolicy,
+    policy::v1::PodDisruptionBudget,
+};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ObjectMeta};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
+
+use crate::{
+    failed,
+    resource::schema::{self, EtcdInstance},
+};
 
 /// Label: the ID of the instance.
 pub const INSTANCE: &str = "cetcd/instance";
@@ -36,6 +46,9 @@ pub const IMAGE: &str = "cetcd/image";
 pub const AGENT_IMAGE: &str = "cetcd/agent-image";
 /// Annotation of a Secret: when its certificate is valid.
 pub const VALIDITY: &str = "cetcd/validity";
+
+/// Key of the anchor: its [`Route`].
+pub const ROUTE: &str = "route";
 
 /// The kinds that are used. Those of an instance are made in this order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -65,75 +78,121 @@ impl Kind {
 
     pub fn resource(self) -> ApiResource {
         match self {
-            Self::ConfigMap => ApiResource::erase::<core::ConfigMap>(&()),
+            Self::ConfigMap => ApiResource::erase::<ConfigMap>(&()),
             Self::NetworkPolicy => ApiResource::erase::<NetworkPolicy>(&()),
             Self::PodDisruptionBudget => ApiResource::erase::<PodDisruptionBudget>(&()),
-            Self::Service => ApiResource::erase::<core::Service>(&()),
-            Self::Secret => ApiResource::erase::<core::Secret>(&()),
-            Self::PersistentVolumeClaim => ApiResource::erase::<core::PersistentVolumeClaim>(&()),
-            Self::Pod => ApiResource::erase::<core::Pod>(&()),
-            Self::Node => ApiResource::erase::<core::Node>(&()),
-            Self::EtcdInstance => ApiResource::from_gvk(&GroupVersionKind::gvk("cetcd.io", "v1alpha1", "EtcdInstance")),
+            Self::Service => ApiResource::erase::<Service>(&()),
+            Self::Secret => ApiResource::erase::<Secret>(&()),
+            Self::PersistentVolumeClaim => ApiResource::erase::<PersistentVolumeClaim>(&()),
+            Self::Pod => ApiResource::erase::<Pod>(&()),
+            Self::Node => ApiResource::erase::<Node>(&()),
+            Self::EtcdInstance => {
+                ApiResource::from_gvk(&GroupVersionKind::gvk(schema::GROUP, schema::VERSION, schema::KIND))
+            }
         }
     }
 }
 
-/// An object, as it is or as it should be.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Object {
-    pub kind: Kind,
-    pub json: Value,
+macro_rules! objects {
+    ($($kind:ident),*) => {
+        /// An object, as it is or as it should be.
+        #[derive(Debug, Clone, PartialEq, Serialize)]
+        #[serde(untagged)]
+        pub enum Object {
+            $($kind(Box<$kind>)),*
+        }
+
+        $(impl From<$kind> for Object {
+            fn from(object: $kind) -> Self {
+                Self::$kind(Box::new(object))
+            }
+        })*
+
+        impl Object {
+            pub fn kind(&self) -> Kind {
+                match self { $(Self::$kind(_) => Kind::$kind),* }
+            }
+
+            pub fn metadata(&self) -> &ObjectMeta {
+                match self { $(Self::$kind(object) => &object.metadata),* }
+            }
+
+            pub fn metadata_mut(&mut self) -> &mut ObjectMeta {
+                match self { $(Self::$kind(object) => &mut object.metadata),* }
+            }
+
+            fn decode(kind: Kind, json: Value) -> serde_json::Result<Self> {
+                match kind { $(Kind::$kind => serde_json::from_value(json).map(Self::$kind)),* }
+            }
+        }
+    };
 }
 
-/// The text of a field; empty where there is none.
-pub fn text(field: &Value) -> &str {
-    field.as_str().unwrap_or_default()
+objects!(
+    ConfigMap,
+    NetworkPolicy,
+    PodDisruptionBudget,
+    Service,
+    Secret,
+    PersistentVolumeClaim,
+    Pod,
+    Node,
+    EtcdInstance
+);
+
+/// Labels, annotations or other text by name.
+pub fn texts<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {
+    pairs.into_iter().map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
 }
 
-/// The elements of a field; none where there is none.
-pub fn items(field: &Value) -> &[Value] {
-    field.as_array().map_or(&[], Vec::as_slice)
+fn entry<'a>(texts: Option<&'a BTreeMap<String, String>>, name: &str) -> &'a str {
+    texts.and_then(|texts| texts.get(name)).map_or("", String::as_str)
 }
 
 impl Object {
-    /// One with these `metadata` and the fields of `rest`.
-    pub fn new(kind: Kind, metadata: Value, mut rest: Value) -> Self {
-        let resource = kind.resource();
-        (rest["apiVersion"], rest["kind"], rest["metadata"]) =
-            (json!(resource.api_version), json!(resource.kind), metadata);
-        Self { kind, json: rest }
-    }
-
-    /// What the API server sent, without what is large or secret and never read.
-    pub fn read(kind: Kind, mut sent: DynamicObject) -> Self {
+    /// Decodes an object from the API server, without the parts that are large or secret and never read.
+    pub fn read(kind: Kind, mut sent: DynamicObject) -> Result<Self, Error> {
         sent.metadata.managed_fields = None;
-        let rest = if kind == Kind::Secret { json!({}) } else { sent.data };
-        Self::new(kind, json!(sent.metadata), rest)
+        if matches!(kind, Kind::Secret | Kind::Node) {
+            sent.data = json!({});
+        }
+        let doing = format!("read {kind:?} {}", sent.metadata.name.as_deref().unwrap_or_default());
+        Self::decode(kind, json!(sent)).map_err(|error| failed(doing, error))
     }
 
     pub fn name(&self) -> &str {
-        text(&self.json["metadata"]["name"])
+        self.metadata().name.as_deref().unwrap_or_default()
     }
 
     pub fn namespace(&self) -> &str {
-        text(&self.json["metadata"]["namespace"])
+        self.metadata().namespace.as_deref().unwrap_or_default()
     }
 
     pub fn uid(&self) -> &str {
-        text(&self.json["metadata"]["uid"])
+        self.metadata().uid.as_deref().unwrap_or_default()
     }
 
     /// Grows with every change of it.
     pub fn version(&self) -> u64 {
-        text(&self.json["metadata"]["resourceVersion"]).parse().unwrap_or_default()
+        self.metadata().resource_version.as_ref().and_then(|version| version.parse().ok()).unwrap_or_default()
     }
 
+    /// Empty if the object has no such label.
     pub fn label(&self, name: &str) -> &str {
-        text(&self.json["metadata"]["labels"][name])
+        entry(self.metadata().labels.as_ref(), name)
     }
 
+    /// Empty if the object has no such annotation.
     pub fn annotation(&self, name: &str) -> &str {
-        text(&self.json["metadata"]["annotations"][name])
+        entry(self.metadata().annotations.as_ref(), name)
+    }
+
+    pub fn set_label(&mut self, name: &str, value: &str) {
+        self.metadata_mut().labels.get_or_insert_default().insert(name.to_owned(), value.to_owned());
+    }
+
+    pub fn annotate(&mut self, name: &str, value: &str) {
+        self.metadata_mut().annotations.get_or_insert_default().insert(name.to_owned(), value.to_owned());
     }
 
     pub fn ordinal(&self) -> Option<u32> {
@@ -141,12 +200,13 @@ impl Object {
     }
 
     pub fn is_terminating(&self) -> bool {
-        !self.json["metadata"]["deletionTimestamp"].is_null()
+        self.metadata().deletion_timestamp.is_some()
     }
 
     /// Of a Service.
     pub fn cluster_ip(&self) -> Option<IpAddr> {
-        text(&self.json["spec"]["clusterIP"]).parse().ok()
+        let Self::Service(service) = self else { return None };
+        service.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok()
     }
 
     /// Of a claim: whether a member may start from it.
@@ -154,17 +214,52 @@ impl Object {
         ![NO_DATA, QUARANTINED].contains(&self.label(DATA)) && !self.is_terminating()
     }
 
-    /// Of a pod: what Kubernetes says of it, and the command that shows more.
+    /// The phase of a pod or a claim; empty if it has none yet.
+    pub fn phase(&self) -> &str {
+        let phase = match self {
+            Self::PersistentVolumeClaim(claim) => claim.status.as_ref().and_then(|status| status.phase.as_deref()),
+            _ => self.pod_status().and_then(|status| status.phase.as_deref()),
+        };
+        phase.unwrap_or_default()
+    }
+
+    pub fn pod_spec(&self) -> Option<&PodSpec> {
+        let Self::Pod(pod) = self else { return None };
+        pod.spec.as_ref()
+    }
+
+    pub fn pod_status(&self) -> Option<&PodStatus> {
+        let Self::Pod(pod) = self else { return None };
+        pod.status.as_ref()
+    }
+
+    /// The node that a pod is scheduled on.
+    pub fn node(&self) -> Option<&str> {
+        self.pod_spec()?.node_name.as_deref()
+    }
+
+    pub fn pod_condition(&self, kind: &str) -> Option<&PodCondition> {
+        self.pod_status()?.conditions.as_ref()?.iter().find(|condition| condition.type_ == kind)
+    }
+
+    /// Why a pod does not run, as a reason and a message.
+    fn pod_trouble(&self) -> Option<(&str, &str)> {
+        let status = self.pod_status()?;
+        let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
+        let waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());
+        let unscheduled = self.pod_condition("PodScheduled").map(|condition| (&condition.reason, &condition.message));
+        waiting
+            .map(|waiting| (&waiting.reason, &waiting.message))
+            .chain(unscheduled)
+            .chain([(&status.reason, &status.message)])
+            .find_map(|(reason, message)| Some((reason.as_deref().unwrap_or_default(), message.as_deref()?)))
+    }
+
+    /// The state of a pod for people, with the command that shows more.
     pub fn story(&self) -> String {
-        let status = &self.json["status"];
-        let containers = items(&status["initContainerStatuses"]).iter().chain(items(&status["containerStatuses"]));
-        let unscheduled = items(&status["conditions"]).iter().filter(|condition| condition["type"] == "PodScheduled");
-        let mut causes = containers.map(|container| &container["state"]["waiting"]).chain(unscheduled).chain([status]);
-        let cause = causes.find(|cause| cause["message"].is_string());
-        let cause =
-            cause.map(|cause| format!(", {}: {}", text(&cause["reason"]), text(&cause["message"]))).unwrap_or_default();
-        let phase = if self.is_terminating() { "Terminating" } else { text(&status["phase"]) };
-        let node = self.json["spec"]["nodeName"].as_str().map(|node| format!(" on {node}")).unwrap_or_default();
+        let cause = self.pod_trouble().map(|(reason, message)| format!(", {reason}: {message}")).unwrap_or_default();
+        let phase = if self.is_terminating() { "Terminating" } else { self.phase() };
+        let node = self.node().map(|node| format!(" on {node}")).unwrap_or_default();
         format!("its pod is {phase}{node}{cause}; see `kubectl -n {} describe pod {}`", self.namespace(), self.name())
     }
 }
@@ -186,7 +281,7 @@ impl Present {
     }
 
     pub fn all(&self, kind: Kind) -> impl Iterator<Item = &Object> {
-        self.0.values().map(AsRef::as_ref).filter(move |object: &&Object| object.kind == kind)
+        self.0.values().map(AsRef::as_ref).filter(move |object: &&Object| object.kind() == kind)
     }
 
     pub fn pods(&self, role: &'static str) -> impl Iterator<Item = &Object> {
@@ -199,10 +294,11 @@ impl Present {
 
     /// `None` while the endpoint is closed.
     pub fn route(&self) -> Option<Route> {
-        serde_json::from_str(text(&self.anchor()?.json["data"]["route"])).ok()
+        let Object::ConfigMap(anchor) = self.anchor()? else { return None };
+        serde_json::from_str(entry(anchor.data.as_ref(), ROUTE)).ok()
     }
 
     pub fn insert(&mut self, object: Object) {
-        self.0.insert((object.kind, object.name().to_owned()), Arc::new(object));
+        self.0.insert((object.kind(), object.name().to_owned()), Arc::new(object));
     }
 }

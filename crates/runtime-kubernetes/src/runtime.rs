@@ -12,15 +12,16 @@ use cetcd_agent::Remote;
 use cetcd_core::{EtcdVersion, InstanceId, network::OnKubernetes, observed::Drift};
 use cetcd_runtime::{Error, Layout, Objects, Placement, Software};
 use jiff::Timestamp;
-use serde_json::json;
+use k8s_openapi::api::core::v1::Container;
+use kube::api::ObjectMeta;
 use tokio::time::{Instant, sleep};
 
 use crate::{
     Shared,
-    changes::{Change, Heard, Verb},
+    changes::{Change, Heard, Verb, container_patch},
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
-    object::{DATA, Kind, Object, Present, QUARANTINED, QUARANTINED_AT, text},
+    object::{DATA, Kind, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
 };
 
 /// Before the same change is made again.
@@ -73,7 +74,7 @@ impl Runtime {
     pub fn agent(&self, pod: &str) -> Result<Arc<Remote>, Error> {
         let (present, doing) = (self.present()?, format!("reach {pod}"));
         let address_of =
-            |name: &str| text(&present.get(Kind::Pod, name)?.json["status"]["podIP"]).parse::<IpAddr>().ok();
+            |name: &str| present.get(Kind::Pod, name)?.pod_status()?.pod_ip.as_ref()?.parse::<IpAddr>().ok();
         let mut memory = self.memory();
         memory.agents.retain(|name, (address, _)| address_of(name) == Some(*address));
         let Some(found) = present.get(Kind::Pod, pod) else {
@@ -153,14 +154,19 @@ impl Runtime {
                 self.memory().routed_at = Some(Instant::now());
                 cluster.label(object, &[(label, value)]).await
             }
-            Verb::Patch(fields) => cluster.patch(object, None, fields.clone()).await.map(drop),
+            Verb::Patch(fields) => cluster.patch(object, None, fields).await.map(drop),
             Verb::Resize(resources, size) => {
-                let fields = json!({ "spec": { "containers": [{ "name": MEMBER, "resources": resources }] } });
+                let fields = container_patch(Container { resources: Some(resources.clone()), ..Default::default() });
                 if let Err(error) = cluster.patch(object, Some("resize"), fields).await {
                     tracing::info!(instance = %self.id, %error, "recreating the pod with its new resources");
                     return cluster.delete(object, false).await;
                 }
-                cluster.patch(object, None, json!({ "metadata": { "annotations": { SIZE: size } } })).await.map(drop)
+                cluster
+                    .patch_metadata(
+                        object,
+                        ObjectMeta { annotations: Some(texts([(SIZE, size)])), ..Default::default() },
+                    )
+                    .await
             }
             Verb::Delete => cluster.delete(object, false).await,
             Verb::ForceDelete => cluster.delete(object, true).await,

@@ -53,7 +53,7 @@ impl Runtime {
         }
         if let Some(found) = present.get(Kind::Pod, pod.name()) {
             let is_same = [IMAGE, AGENT_IMAGE].iter().all(|image| found.annotation(image) == pod.annotation(image));
-            if may_reuse && is_same && !found.is_terminating() && found.json["status"]["phase"] != "Failed" {
+            if may_reuse && is_same && !found.is_terminating() && found.phase() != "Failed" {
                 return Ok(found.clone());
             }
             self.shared.cluster.delete(found, true).await?;

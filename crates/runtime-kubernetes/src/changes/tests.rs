@@ -57,7 +57,7 @@ impl World {
         for _ in ["the anchor", "the rest"] {
             for Change { mut object, .. } in world.changes() {
                 let validity = Validity { from: now, until: Timestamp::constant(100, 0) };
-                object.json["metadata"]["annotations"][VALIDITY] = json!(json!(validity).to_string());
+                object.annotate(VALIDITY, &json!(validity).to_string());
                 world.present.insert(object);
             }
         }
@@ -82,9 +82,9 @@ impl World {
     }
 
     fn edit(&mut self, kind: Kind, name: &str, edit: impl FnOnce(&mut Value)) {
-        let mut object = self.present.get(kind, name).unwrap().clone();
-        edit(&mut object.json);
-        self.present.insert(object);
+        let mut json = json!(self.present.get(kind, name).unwrap());
+        edit(&mut json);
+        self.present.insert(Object::read(kind, serde_json::from_value(json).unwrap()).unwrap());
     }
 }
 
@@ -96,7 +96,7 @@ fn claim_left_with(label: &str, value: &str) -> Option<Verb> {
     world
         .changes()
         .into_iter()
-        .find(|change| change.object.kind == Kind::PersistentVolumeClaim)
+        .find(|change| change.object.kind() == Kind::PersistentVolumeClaim)
         .map(|change| change.verb)
 }
 
@@ -148,4 +148,13 @@ fn certificates_of_agents_are_renewed_at_half_their_life_and_where_the_clock_wen
     for (second, renewed) in [(49, 0), (50, 3), (-1, 3)] {
         assert_eq!(World { now: Timestamp::constant(second, 0), ..World::new() }.said().len(), renewed, "at {second}");
     }
+}
+
+#[test]
+fn sources_added_to_an_open_network_rule_are_removed() {
+    let mut world = World::new();
+    world.edit(Kind::NetworkPolicy, "etcd-abcd1234", |policy| {
+        policy["spec"]["ingress"][2]["from"] = json!([{ "podSelector": {} }]);
+    });
+    assert_eq!(world.said(), ["apply NetworkPolicy etcd-abcd1234"]);
 }

@@ -72,15 +72,15 @@ struct OwnApi {
 
 #[async_trait]
 impl resource::Api for OwnApi {
-    async fn find(&self, owner: &str) -> Result<Option<Arc<Instance>>, String> {
-        self.gateway.owned_by(owner).await.map_err(|error| error.to_string())
+    async fn find(&self, owner: &str) -> Result<Option<Arc<Instance>>, resource::Error> {
+        self.gateway.owned_by(owner).await.map_err(Into::into)
     }
 
-    async fn call(&self, owner: &str, action: &str, parameters: Value) -> Result<Value, String> {
-        self.gateway.call_for(owner, &self.region, action, &parameters).await.map_err(|error| error.to_string())
+    async fn call(&self, owner: &str, action: &str, parameters: Value) -> Result<Value, resource::Error> {
+        self.gateway.call_for(owner, &self.region, action, &parameters).await.map_err(Into::into)
     }
 
-    async fn release(&self, instance: &Instance, released: bool) -> Result<(), String> {
-        self.gateway.release(instance, released).await.map_err(|error| error.to_string())
+    async fn release(&self, instance: &Instance, released: bool) -> Result<(), resource::Error> {
+        self.gateway.release(instance, released).await.map_err(Into::into)
     }
 }

@@ -1,0 +1,179 @@
+//! The pods of members, proxies and jobs.
+
+use cetcd_core::{Instance, instance::Resources, member::METRICS_PORT, status::MemberRecord};
+use k8s_openapi::{
+    api::core::v1::{
+        Capabilities, Container, ContainerPort, EmptyDirVolumeSource, HTTPGetAction, PersistentVolumeClaimVolumeSource,
+        Pod, PodSecurityContext, PodSpec, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource,
+        SecurityContext, TCPSocketAction, TopologySpreadConstraint, Volume, VolumeMount,
+    },
+    apimachinery::pkg::api::resource::Quantity,
+};
+use serde_json::json;
+
+use super::{AGENT_PORT, CLIENT_PORT, JOB, MEMBER, Manifests, PROXY, SIZE, matching, name, number};
+use crate::object::{AGENT_IMAGE, IMAGE, Kind, ORDINAL, Object, texts};
+
+/// The user `nonroot` of distroless images.
+const USER: i64 = 65532;
+const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// Without limits a member still requests something, so that it is not the first to be evicted.
+fn resources(limits: Option<Resources>) -> ResourceRequirements {
+    let amounts = |cpu: String, memory: String| {
+        Some([("cpu".to_owned(), Quantity(cpu)), ("memory".to_owned(), Quantity(memory))].into())
+    };
+    let limits = limits.and_then(|limits| amounts(limits.cpu.to_string(), format!("{}Gi", limits.memory_gib)));
+    let requests = limits.clone().or_else(|| amounts("50m".to_owned(), "128Mi".to_owned()));
+    ResourceRequirements { requests, limits, claims: None }
+}
+
+fn tcp_probe(port: u16, period_seconds: i32) -> Probe {
+    let tcp_socket = Some(TCPSocketAction { port: number(port), host: None });
+    Probe { tcp_socket, period_seconds: Some(period_seconds), ..Default::default() }
+}
+
+fn empty_dir(name: &str) -> Volume {
+    Volume { name: name.to_owned(), empty_dir: Some(EmptyDirVolumeSource::default()), ..Default::default() }
+}
+
+/// Mounts a volume at `/{name}`.
+fn mount(name: &str, read_only: bool) -> VolumeMount {
+    VolumeMount {
+        name: name.to_owned(),
+        mount_path: format!("/{name}"),
+        read_only: read_only.then_some(true),
+        ..Default::default()
+    }
+}
+
+/// A container that meets the Pod Security Standard `restricted`.
+fn container(name: &str, image: &str, command: &[&str], mounts: Vec<VolumeMount>) -> Container {
+    Container {
+        name: name.to_owned(),
+        image: Some(image.to_owned()),
+        command: Some(command.iter().map(ToString::to_string).collect()),
+        resources: Some(resources(None)),
+        security_context: Some(SecurityContext {
+            allow_privilege_escalation: Some(false),
+            read_only_root_filesystem: Some(true),
+            capabilities: Some(Capabilities { drop: Some(vec!["ALL".to_owned()]), add: None }),
+            ..Default::default()
+        }),
+        volume_mounts: Some(mounts),
+        ..Default::default()
+    }
+}
+
+/// Runs the agent in `image`.
+fn agent(role: &str, image: &str) -> Container {
+    let port = format!("--port={AGENT_PORT}");
+    let command = ["/agent/cetcd", "pod", "run", "/data/cetcd", "--certificates=/certificates", &port];
+    let mounts = vec![mount("agent", true), mount("certificates", true), mount("data", false)];
+    Container {
+        // Of the agent only: a restart of etcd brings no quorum back.
+        liveness_probe: Some(Probe { failure_threshold: Some(6), ..tcp_probe(AGENT_PORT, 20) }),
+        ..container(role, image, &command, mounts)
+    }
+}
+
+impl Manifests<'_> {
+    /// Its image is empty if the settings name none for its version.
+    pub fn member(&self, instance: &Instance, record: &MemberRecord) -> Object {
+        let name = name(self.id, record.ordinal);
+        let image = self.options.images.get(&record.run.version).map_or("", String::as_str);
+        let port = |name: &str, port: u16| ContainerPort {
+            name: Some(name.to_owned()),
+            container_port: port.into(),
+            ..Default::default()
+        };
+        // Checks this member alone. Clients need a full cluster too, to delete keys.
+        let path = Some("/health?serializable=true&exclude=NOSPACE&exclude=CORRUPT".to_owned());
+        let container = Container {
+            resources: Some(resources(record.run.resources)),
+            ports: Some(vec![port("client", CLIENT_PORT), port("metrics", METRICS_PORT)]),
+            readiness_probe: Some(Probe {
+                http_get: Some(HTTPGetAction { path, port: number(METRICS_PORT), ..Default::default() }),
+                period_seconds: Some(1),
+                timeout_seconds: Some(3),
+                failure_threshold: Some(5),
+                ..Default::default()
+            }),
+            ..agent(MEMBER, image)
+        };
+        let claim = Some(PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None });
+        let data = Volume { name: "data".to_owned(), persistent_volume_claim: claim, ..Default::default() };
+        let zone = self.network(instance, record).and_then(|(_, subnet)| subnet.node_zone.as_ref());
+        let spec =
+            PodSpec { node_selector: zone.map(|zone| texts([(ZONE, zone)])), ..self.pod_spec(&name, container, data) };
+        let mut pod = self.pod(&name, MEMBER, image, spec);
+        pod.set_label(ORDINAL, &record.ordinal.to_string());
+        pod.annotate(SIZE, &json!(record.run.resources).to_string());
+        pod
+    }
+
+    pub fn proxy(&self, number: usize) -> Object {
+        let (name, image) = (name(self.id, format_args!("proxy-{number}")), &self.options.agent_image);
+        let container = Container { readiness_probe: Some(tcp_probe(CLIENT_PORT, 2)), ..agent(PROXY, image) };
+        self.pod(&name, PROXY, image, self.pod_spec(&name, container, empty_dir("data")))
+    }
+
+    /// It exits by itself if the control plane that created it is gone.
+    pub fn job(&self, purpose: &str, image: &str) -> Object {
+        let name = name(self.id, purpose);
+        let spec = self.pod_spec(&name, agent(JOB, image), empty_dir("data"));
+        self.pod(&name, JOB, image, PodSpec { active_deadline_seconds: Some(3600), ..spec })
+    }
+
+    fn pod(&self, name: &str, role: &str, image: &str, spec: PodSpec) -> Object {
+        let mut metadata = self.owned(name, self.of_role(role));
+        metadata.annotations = Some(texts([(IMAGE, image), (AGENT_IMAGE, &self.options.agent_image)]));
+        Pod { metadata, spec: Some(spec), status: None }.into()
+    }
+
+    /// `agent` is named after the pod's role.
+    fn pod_spec(&self, name: &str, agent: Container, data: Volume) -> PodSpec {
+        let spread = |key: &str, otherwise: &str| TopologySpreadConstraint {
+            max_skew: 1,
+            topology_key: key.to_owned(),
+            when_unsatisfiable: otherwise.to_owned(),
+            // Nodes that are lost or cordoned do not count, so that a member can be replaced without them.
+            node_taints_policy: Some("Honor".to_owned()),
+            label_selector: Some(matching(self.of_role(&agent.name))),
+            ..Default::default()
+        };
+        // A pod whose claim is bound may have only one node to go to.
+        let is_bound =
+            self.present.get(Kind::PersistentVolumeClaim, name).is_some_and(|claim| claim.phase() == "Bound");
+        let by_node = spread("kubernetes.io/hostname", if is_bound { "ScheduleAnyway" } else { "DoNotSchedule" });
+        let install = ["/usr/bin/cetcd", "pod", "install", "/agent/cetcd"];
+        let secret =
+            SecretVolumeSource { secret_name: Some(name.to_owned()), default_mode: Some(0o440), ..Default::default() };
+        let certificates = Volume { name: "certificates".to_owned(), secret: Some(secret), ..Default::default() };
+        PodSpec {
+            // Variables of Services would be taken for settings.
+            enable_service_links: Some(false),
+            automount_service_account_token: Some(false),
+            termination_grace_period_seconds: Some(20),
+            security_context: Some(PodSecurityContext {
+                run_as_non_root: Some(true),
+                run_as_user: Some(USER),
+                run_as_group: Some(USER),
+                fs_group: Some(USER),
+                fs_group_change_policy: Some("OnRootMismatch".to_owned()),
+                seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }),
+                ..Default::default()
+            }),
+            topology_spread_constraints: Some(vec![by_node, spread(ZONE, "ScheduleAnyway")]),
+            init_containers: Some(vec![container(
+                "install",
+                &self.options.agent_image,
+                &install,
+                vec![mount("agent", false)],
+            )]),
+            containers: vec![agent],
+            volumes: Some(vec![empty_dir("agent"), certificates, data]),
+            ..Default::default()
+        }
+    }
+}
