@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use cetcd_core::{Entropy, EtcdVersion, InstanceId};
+use cetcd_core::{Entropy, EtcdVersion, InstanceId, ParseError};
 use serde::{Deserialize, Serialize};
 
 /// Names a stored snapshot among those of its instance, in the names of its objects: 1 to 64 of a-z, 0-9 and
@@ -42,9 +42,9 @@ impl From<SnapshotId> for String {
 }
 
 impl TryFrom<String> for SnapshotId {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).ok_or_else(|| format!("{text:?} is not a snapshot ID"))
+    type Error = ParseError;
+    fn try_from(text: String) -> Result<Self, ParseError> {
+        Self::parse(&text).ok_or(ParseError::SnapshotId(text))
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::Entropy;
+use crate::{Entropy, ParseError};
 
 /// Names an instance: `etcd-` and eight of a-z0-9.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -55,9 +55,9 @@ impl From<InstanceId> for String {
 }
 
 impl TryFrom<String> for InstanceId {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).ok_or_else(|| format!("{text:?} is not an instance ID (etcd-xxxxxxxx)"))
+    type Error = ParseError;
+    fn try_from(text: String) -> Result<Self, ParseError> {
+        Self::parse(&text).ok_or(ParseError::InstanceId(text))
     }
 }
 

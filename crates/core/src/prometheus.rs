@@ -8,7 +8,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use crate::{
-    Entropy, Instance, InstanceId, Status,
+    Entropy, Instance, InstanceId, ParseError, Status,
     clock::is_over,
     condition::{Condition, ConditionKind},
     reason::{Fact, Reason},
@@ -55,9 +55,9 @@ impl From<PrometheusId> for String {
 }
 
 impl TryFrom<String> for PrometheusId {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
-        Self::parse(&text).ok_or_else(|| format!("{text:?} is not a Prometheus instance ID (prom-xxxxxxxx)"))
+    type Error = ParseError;
+    fn try_from(text: String) -> Result<Self, ParseError> {
+        Self::parse(&text).ok_or(ParseError::PrometheusId(text))
     }
 }
 

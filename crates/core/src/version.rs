@@ -4,6 +4,8 @@ use std::{cmp::Ordering, fmt, str::FromStr};
 
 use serde::{Deserialize, Serialize};
 
+use crate::ParseError;
+
 /// A version of etcd, ordered by major, minor, patch and then suffix.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -75,17 +77,17 @@ impl Ord for EtcdVersion {
 }
 
 impl FromStr for EtcdVersion {
-    type Err = String;
+    type Err = ParseError;
     /// Reads `v3.5.16` or `3.5.16`. The suffix may hold only letters, digits, `.`, `-` and `+`, since a
     /// version becomes part of a path.
-    fn from_str(text: &str) -> Result<Self, String> {
-        let bad = || format!("{text:?} is not an etcd version such as v3.5.16");
+    fn from_str(text: &str) -> Result<Self, ParseError> {
+        let bad = || ParseError::Version(text.to_owned());
         let rest = text.strip_prefix('v').unwrap_or(text);
         let (major, rest) = rest.split_once('.').ok_or_else(bad)?;
         let (minor, rest) = rest.split_once('.').ok_or_else(bad)?;
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
         let (patch, suffix) = rest.split_at(digits);
-        let number = |t: &str| -> Result<u16, String> {
+        let number = |t: &str| -> Result<u16, ParseError> {
             let plain = !t.is_empty() && t.bytes().all(|b| b.is_ascii_digit()) && (t == "0" || !t.starts_with('0'));
             if plain { t.parse().map_err(|_| bad()) } else { Err(bad()) }
         };
@@ -109,8 +111,8 @@ impl From<EtcdVersion> for String {
 }
 
 impl TryFrom<String> for EtcdVersion {
-    type Error = String;
-    fn try_from(text: String) -> Result<Self, String> {
+    type Error = ParseError;
+    fn try_from(text: String) -> Result<Self, ParseError> {
         text.parse()
     }
 }

@@ -5,6 +5,8 @@ use std::str::FromStr;
 use jiff::{Timestamp, civil::Time, tz::TimeZone};
 use serde::{Deserialize, Serialize};
 
+use crate::ParseError;
+
 /// A time of each day, in one time zone; it may go over midnight.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Window {
@@ -15,17 +17,17 @@ pub struct Window {
 
 impl Window {
     /// Reads a window such as `02:00-05:00`. `zone` is a name of the IANA database, for example `Asia/Shanghai`.
-    pub fn parse(text: &str, zone: &str) -> Result<Self, String> {
-        let bad = || format!("{text:?} is not a window such as 02:00-05:00");
+    pub fn parse(text: &str, zone: &str) -> Result<Self, ParseError> {
+        let bad = || ParseError::Window(text.to_owned());
         let (from, to) = text.split_once('-').ok_or_else(bad)?;
         let (from, to) = (time(from).ok_or_else(bad)?, time(to).ok_or_else(bad)?);
         if from == to {
-            return Err(format!("{text:?} starts and ends at the same time. Use a window such as 02:00-05:00"));
+            return Err(ParseError::EmptyWindow(text.to_owned()));
         }
         let zone = if zone == "UTC" {
             TimeZone::UTC
         } else {
-            TimeZone::get(zone).map_err(|_| format!("{zone:?} is not a time zone such as UTC or Asia/Shanghai"))?
+            TimeZone::get(zone).map_err(|_| ParseError::TimeZone(zone.to_owned()))?
         };
         Ok(Self { from, to, zone })
     }
@@ -50,7 +52,7 @@ pub struct OwnWindow(String);
 
 impl OwnWindow {
     /// Checks a window such as `02:00-05:00 Asia/Shanghai`.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub fn parse(text: &str) -> Result<Self, ParseError> {
         let own = Self(text.to_owned());
         own.window().map(|_| own)
     }
@@ -65,7 +67,7 @@ impl OwnWindow {
         self.window().is_ok_and(|window| window.contains(moment))
     }
 
-    fn window(&self) -> Result<Window, String> {
+    fn window(&self) -> Result<Window, ParseError> {
         let (times, zone) = self.0.split_once(' ').unwrap_or((&self.0, "UTC"));
         Window::parse(times, zone)
     }

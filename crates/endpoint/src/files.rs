@@ -177,8 +177,8 @@ pub fn status_path(dir: &Path) -> PathBuf {
     dir.join("status.json")
 }
 
-/// Every route file by instance: the route, or in words why the file cannot be followed.
-pub fn read_routes(dir: &Path) -> io::Result<BTreeMap<String, Result<Route, String>>> {
+/// Every route file by instance: the route, or why the file cannot be followed.
+pub fn read_routes(dir: &Path) -> io::Result<BTreeMap<String, io::Result<Route>>> {
     let mut routes = BTreeMap::new();
     for entry in fs::read_dir(routes_dir(dir))? {
         let name = entry?.file_name();
@@ -190,7 +190,7 @@ pub fn read_routes(dir: &Path) -> io::Result<BTreeMap<String, Result<Route, Stri
         match read_route(dir, instance) {
             Ok(Some(route)) => drop(routes.insert(instance.to_owned(), Ok(route))),
             Ok(None) => {}
-            Err(error) => drop(routes.insert(instance.to_owned(), Err(error.to_string()))),
+            Err(error) => drop(routes.insert(instance.to_owned(), Err(error))),
         }
     }
     Ok(routes)
@@ -243,7 +243,7 @@ mod tests {
         fs::write(routes_dir(dir.path()).join(".good.json.tmp"), "{").unwrap();
         let routes = read_routes(dir.path()).unwrap();
         assert_eq!(routes.len(), 3);
-        assert_eq!(routes["good"], Ok(route));
+        assert_eq!(routes["good"].as_ref().unwrap(), &route);
         assert!(routes["bad"].is_err() && routes["big"].is_err());
     }
 }

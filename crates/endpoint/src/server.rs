@@ -118,7 +118,7 @@ impl Server {
                 Err(reason) => {
                     warn!(instance, "cannot apply the route file: {reason}");
                     if let Some(server) = self.routes.get_mut(&instance) {
-                        server.reject(reason);
+                        server.reject(reason.to_string());
                     }
                 }
             }

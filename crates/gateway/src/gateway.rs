@@ -403,7 +403,7 @@ impl<S: Dispatch> Gateway<S> {
 
     pub(crate) fn audit(&self, record: &Record<'_>) {
         let Some(audit) = &self.inner.audit else { return };
-        if let Err(line) = audit.record(record.line()) {
+        if let Err(cetcd_service::audit::NotQueued { line }) = audit.record(record.line()) {
             self.inner.metrics.audit_lost.inc();
             tracing::error!(line, "the audit log queue is full; this record appears only in the server log");
         }

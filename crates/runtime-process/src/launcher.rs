@@ -7,18 +7,31 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_core::{
-    InstanceId,
+    EtcdVersion, InstanceId,
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
 };
-
 use cetcd_runtime::{NewData, PlainSnapshot};
+
+/// Why a [`Launcher`] cannot start a member or make its data.
+#[derive(Debug, thiserror::Error)]
+pub enum LaunchError {
+    /// The binaries were removed after they were installed.
+    #[error("etcd {0} is no longer installed")]
+    NotInstalled(EtcdVersion),
+    /// The launcher has no restore tool.
+    #[error("this runtime cannot restore member data from snapshots")]
+    CannotRestore,
+    /// The restore tool is missing or failed.
+    #[error(transparent)]
+    Restore(Box<dyn std::error::Error + Send + Sync>),
+}
 
 /// The knowledge of etcd's flags, files and tools, kept out of the runtime.
 #[async_trait]
 pub trait Launcher: Send + Sync + 'static {
-    /// The binary and its arguments, or in words why there is none.
-    fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, String>;
+    /// The binary and its arguments.
+    fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, LaunchError>;
 
     /// Raised by a release that starts members otherwise with the same specification. Those that an earlier one started
     /// before there was this count have 1.
@@ -42,10 +55,9 @@ pub trait Launcher: Send + Sync + 'static {
         Ok(())
     }
 
-    /// Makes data directories of a snapshot, each at its path, where nothing is. None is there before all are whole. In words
-    /// why that cannot be done.
-    async fn make_data(&self, _from: &PlainSnapshot, _members: Vec<MemberToMake>) -> Result<(), String> {
-        Err("this runtime cannot restore member data from snapshots".to_owned())
+    /// Makes data directories of a snapshot, each at its path, where nothing is. None is there before all are whole.
+    async fn make_data(&self, _from: &PlainSnapshot, _members: Vec<MemberToMake>) -> Result<(), LaunchError> {
+        Err(LaunchError::CannotRestore)
     }
 }
 

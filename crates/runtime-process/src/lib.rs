@@ -56,7 +56,7 @@ pub use self::{
     endpoint::endpoint_dir,
     endpoints::ProcessEndpoints,
     folder::Files,
-    launcher::{CommandLine, Launcher, MemberToMake},
+    launcher::{CommandLine, LaunchError, Launcher, MemberToMake},
     logs::keep_small,
     members::ProcessMembers,
     services::{ServiceOptions, Services, hold, ports_at},

@@ -138,7 +138,7 @@ impl Member {
         let command = tools
             .launcher
             .command(spec, &paths)
-            .map_err(|reason| Error::Command { member: self.name.clone(), reason })?;
+            .map_err(|error| Error::Command { member: self.name.clone(), reason: error.to_string() })?;
         if self.process.pid().is_none() {
             // Before the start: what runs was started with this or with something older, never newer.
             let (path, line) = (started_with_path(self.dir()), spec.line());

@@ -210,7 +210,7 @@ impl Members for ProcessMembers {
             to_make.push(MemberToMake { name, new: new.clone(), data });
         }
         let made = self.launcher.make_data(from, to_make).await;
-        made.map_err(|reason| Error::Data { instance: instance.clone(), reason })
+        made.map_err(|error| Error::Data { instance: instance.clone(), reason: error.to_string() })
     }
 
     async fn swap_data(&self, instance: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error> {

@@ -123,7 +123,7 @@ fn unpack(bundle: &Path, to: &Path) -> Result<BTreeSet<EtcdVersion>> {
             ["files", _] => drop(found.insert(sum_line(&name, entry)?)),
             [advisories::FILE] => drop(found.insert(write(&mut entry, to, &name, 0o644)?)),
             ["versions", version, tool] if TOOLS.contains(&tool) => {
-                let version: EtcdVersion = version.parse().map_err(anyhow::Error::msg)?;
+                let version: EtcdVersion = version.parse()?;
                 if let Some(why) = never_offered(&version) {
                     bail!("the bundle contains etcd {version}, which is not supported: {why}");
                 }

@@ -16,7 +16,7 @@ use cetcd_core::{
 };
 use cetcd_etcd::{Binaries, flags, offline, versions::Installer};
 use cetcd_runtime::{Error, PlainSnapshot, Software};
-use cetcd_runtime_process::{CommandLine, Launcher, MemberToMake};
+use cetcd_runtime_process::{CommandLine, LaunchError, Launcher, MemberToMake};
 
 /// The arguments of a member, as they are on a host or in a pod.
 type Arguments = fn(&MemberSpec, &MemberPaths) -> Vec<String>;
@@ -84,9 +84,9 @@ impl Software for HostSoftware {
 
 #[async_trait]
 impl Launcher for HostSoftware {
-    fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, String> {
+    fn command(&self, spec: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, LaunchError> {
         let found = self.installer.binaries(&spec.run.version);
-        let binaries = found.ok_or_else(|| format!("etcd {} is no longer installed", spec.run.version))?;
+        let binaries = found.ok_or_else(|| LaunchError::NotInstalled(spec.run.version.clone()))?;
         Ok(CommandLine { program: binaries.etcd, arguments: (self.arguments)(spec, paths) })
     }
 
@@ -106,8 +106,8 @@ impl Launcher for HostSoftware {
         jobs::end_restore_tests(&self.restore_tests, instance).map_err(io::Error::other)
     }
 
-    async fn make_data(&self, from: &PlainSnapshot, members: Vec<MemberToMake>) -> Result<(), String> {
-        let tool = self.restore_tool(&from.version).await.map_err(|error| error.to_string())?;
+    async fn make_data(&self, from: &PlainSnapshot, members: Vec<MemberToMake>) -> Result<(), LaunchError> {
+        let tool = self.restore_tool(&from.version).await.map_err(|error| LaunchError::Restore(error.into()))?;
         if !tool.bumps() {
             tracing::warn!(version = %from.version, "this etcd version cannot bump revisions, so existing watchers will not notice a restore");
         }
@@ -120,7 +120,7 @@ impl Launcher for HostSoftware {
         };
         let members: Vec<RestoredMember> = members.into_iter().map(restored).collect();
         let bump = tool.bumps().then_some(from.raise_by);
-        tool.restore_all(&from.file, &members, bump).await.map_err(|error| error.to_string())
+        tool.restore_all(&from.file, &members, bump).await.map_err(|error| LaunchError::Restore(error.into()))
     }
 }
 

@@ -105,6 +105,14 @@ impl<'a> Record<'a> {
     }
 }
 
+/// A record that the audit log did not accept, because its queue is full or closed.
+#[derive(Debug, thiserror::Error)]
+#[error("the audit log queue is full")]
+pub struct NotQueued {
+    /// The record, for the caller to log elsewhere.
+    pub line: String,
+}
+
 /// The account whose log it belongs to. A login elsewhere has none, and is recorded in that of the role.
 fn owner(context: &Context, parameters: Option<&Value>) -> String {
     let role = parameters.and_then(|parameters| parameters["RoleArn"].as_str()).filter(|_| context.account.is_empty());
@@ -136,10 +144,10 @@ impl AuditLog {
     }
 
     /// Hands a line over without waiting; gives it back where the queue is full or the task has ended.
-    pub fn record(&self, line: String) -> Result<(), String> {
+    pub fn record(&self, line: String) -> Result<(), NotQueued> {
         self.queue.try_send(Message::Line(line)).map_err(|error| match error.into_inner() {
-            Message::Line(line) => line,
-            Message::Flush(_) => String::new(),
+            Message::Line(line) => NotQueued { line },
+            Message::Flush(_) => NotQueued { line: String::new() },
         })
     }
 

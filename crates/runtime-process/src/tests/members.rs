@@ -139,7 +139,7 @@ async fn with_the_wrapper_a_member_leads_a_session_of_its_own() {
     /// The wrapper is a test program here, which takes no arguments that begin with a dash.
     struct Plain;
     impl Launcher for Plain {
-        fn command(&self, _: &MemberSpec, _: &MemberPaths) -> Result<CommandLine, String> {
+        fn command(&self, _: &MemberSpec, _: &MemberPaths) -> Result<CommandLine, crate::LaunchError> {
             Ok(CommandLine { program: "/bin/sleep".into(), arguments: vec!["1000".to_owned()] })
         }
     }
@@ -159,7 +159,7 @@ async fn with_the_wrapper_a_member_leads_a_session_of_its_own() {
 async fn a_program_that_is_not_there_is_named() {
     struct Missing;
     impl Launcher for Missing {
-        fn command(&self, _: &MemberSpec, _: &MemberPaths) -> Result<CommandLine, String> {
+        fn command(&self, _: &MemberSpec, _: &MemberPaths) -> Result<CommandLine, crate::LaunchError> {
             Ok(CommandLine { program: "/nowhere/etcd".into(), arguments: vec![] })
         }
     }

@@ -52,7 +52,7 @@ fn own_addresses() -> AddressMode {
 struct Script(&'static str);
 
 impl Launcher for Script {
-    fn command(&self, _spec: &MemberSpec, _paths: &MemberPaths) -> Result<CommandLine, String> {
+    fn command(&self, _spec: &MemberSpec, _paths: &MemberPaths) -> Result<CommandLine, crate::LaunchError> {
         let arguments = vec!["-c".to_owned(), self.0.to_owned()];
         Ok(CommandLine { program: PathBuf::from("/bin/sh"), arguments })
     }

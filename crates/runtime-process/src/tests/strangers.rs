@@ -20,7 +20,7 @@ impl Named {
 }
 
 impl Launcher for Named {
-    fn command(&self, _: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, String> {
+    fn command(&self, _: &MemberSpec, paths: &MemberPaths) -> Result<CommandLine, crate::LaunchError> {
         Ok(CommandLine { program: self.0.clone(), arguments: vec![paths.data.display().to_string()] })
     }
 
