@@ -4,9 +4,11 @@
 //! processes is made here: the system shows a process that was just started only in part, and one that is overlooked
 //! runs on for good or is started a second time.
 
+mod directory;
 pub mod files;
 mod marked;
 mod processes;
 
+pub use directory::sync_directory;
 pub use marked::Marked;
 pub use processes::{boot_id, is_stopped, listening_loopback_blocks, listens, marked, start_time};

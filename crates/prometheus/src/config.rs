@@ -2,11 +2,12 @@
 
 use std::{
     collections::BTreeSet,
+    net::SocketAddr,
     path::{Path, PathBuf},
 };
 
 use cetcd_core::InstanceId;
-use cetcd_runtime_process::Files;
+use cetcd_runtime::Files;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
@@ -86,14 +87,14 @@ pub fn jobs_in(dir: &Path) -> BTreeSet<InstanceId> {
 }
 
 /// The command line's arguments of a Prometheus of ours. `dir` is its folder.
-pub fn arguments(ours: &Ours, dir: &Path, config: &Path) -> Vec<String> {
+pub fn arguments(listen: SocketAddr, retention_days: u32, dir: &Path, config: &Path) -> Vec<String> {
     let path = |path: PathBuf| path.display().to_string();
     vec![
         format!("--config.file={}", path(config.join(MAIN))),
         format!("--web.config.file={}", path(config.join(WEB))),
-        format!("--web.listen-address={}", ours.listen),
+        format!("--web.listen-address={listen}"),
         format!("--storage.tsdb.path={}", path(dir.join("data"))),
-        format!("--storage.tsdb.retention.time={}d", ours.retention_days),
+        format!("--storage.tsdb.retention.time={retention_days}d"),
     ]
 }
 

@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use cetcd_runtime_process::Files;
+use cetcd_runtime::Files;
 use serde_json::json;
 
 use crate::{Ours, USER, assets::DASHBOARDS, config::yaml};

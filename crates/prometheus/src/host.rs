@@ -2,25 +2,20 @@
 
 use std::{
     collections::BTreeMap,
-    net::SocketAddr,
+    io,
+    net::{Ipv4Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use async_trait::async_trait;
 use cetcd_core::{PrometheusId, observed::Process};
-use cetcd_runtime::Placement;
-use cetcd_runtime_process::{CommandLine, Services, hold, ports_at};
+use cetcd_runtime::{CONFIG_DIR, OnChange, Placement, Workload, WorkloadId, WorkloadSpec, WorkloadView, Workloads};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Value, json};
 use tokio::sync::watch;
 
-use crate::{
-    Error, Observation, Ours, Proxy, Result, USER, Wanted, Watchers,
-    client::Client,
-    config::{self, arguments},
-    grafana, proxy,
-};
+use crate::{Error, Observation, Ours, Proxy, Result, USER, Wanted, Watchers, client::Client, config, grafana, proxy};
 
 /// The ports that both have everywhere.
 const PROMETHEUS_PORT: u16 = 9090;
@@ -72,65 +67,58 @@ pub struct GrafanaProgram {
 /// How they are run.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The binary; without one none is run.
-    pub binary: Option<PathBuf>,
-    /// The Grafana, where there is one.
-    pub grafana: Option<GrafanaProgram>,
+    /// Whether Prometheus is installed.
+    pub has_prometheus: bool,
+    /// Whether Grafana is installed. If so, one runs beside every Prometheus.
+    pub has_grafana: bool,
     /// Where the service itself is reached. Its certificate may be renewed at any time.
     pub service: watch::Receiver<Service>,
     /// Seconds between two scrapes, and two evaluations of rules.
     pub interval_seconds: u64,
     /// Those that run elsewhere.
     pub external: BTreeMap<PrometheusId, External>,
-    /// Runs the metrics proxy; the folder of its files is appended.
-    pub proxy: CommandLine,
 }
 
-/// Runs Prometheus instances as processes of this host.
+/// Runs Prometheus instances as workloads of this host.
 pub struct ProcessWatchers {
     options: Options,
-    services: Arc<Services>,
+    workloads: Arc<dyn Workloads>,
 }
 
 impl ProcessWatchers {
-    /// Runs them as `services`.
-    pub fn new(options: Options, services: Arc<Services>) -> Arc<Self> {
-        Arc::new(Self { options, services })
+    /// `workloads` must run on this host, because ports are probed and configuration files are read back locally.
+    pub fn new(options: Options, workloads: Arc<dyn Workloads>) -> Arc<Self> {
+        Arc::new(Self { options, workloads })
     }
 
     async fn ensure_ours(&self, wanted: &Wanted, ours: &Ours) -> Result<bool> {
-        let (id, dir) = (wanted.id.as_str(), self.services.dir(wanted.id.as_str()));
         let service = self.options.service.borrow().clone();
-        let files = config::files(wanted, ours, &service, self.options.interval_seconds)?;
-        let changed = self.services.hold(id, "config", files).await?;
-        let runs = self.services.process(id) == Process::Running;
-        if runs && !changed.is_empty() {
-            self.services.reload(id)?;
+        let (listen, retention_days) = (ours.listen, ours.retention_days);
+        let spec = WorkloadSpec {
+            workload: Workload::Prometheus { id: wanted.id.clone(), listen, retention_days },
+            files: config::files(wanted, ours, &service, self.options.interval_seconds)?,
+            on_change: OnChange::Reload,
+        };
+        let changed = match self.workloads.ensure(&spec).await {
+            Err(cetcd_runtime::Error::NotInstalled { .. }) => return Err(Error::NoBinary),
+            result => result?,
+        };
+        if self.options.has_grafana {
+            let workload = Workload::Grafana(wanted.id.clone());
+            let dir = self.workloads.observe(&workload.id()).await?.dir;
+            let files = grafana::files(ours, &dir.join(CONFIG_DIR), &dir.join("data"));
+            self.workloads.ensure(&WorkloadSpec { workload, files, on_change: OnChange::Nothing }).await?;
         }
-        // After the files: whose certificates are to go must not wait for a binary to come back.
-        let binary = self.options.binary.as_ref().ok_or(Error::NoBinary)?;
-        let command = CommandLine { program: binary.clone(), arguments: arguments(ours, &dir, &dir.join("config")) };
-        self.services.ensure(id, &command).await?;
-        if let Some(program) = &self.options.grafana {
-            self.ensure_grafana(wanted, ours, program).await?;
-        }
-        Ok(!changed.is_empty())
-    }
-
-    async fn ensure_grafana(&self, wanted: &Wanted, ours: &Ours, program: &GrafanaProgram) -> Result<()> {
-        let name = grafana_of(&wanted.id);
-        let dir = self.services.dir(&name);
-        let config = dir.join("config");
-        self.services.hold(&name, "config", grafana::files(ours, &config, &dir.join("data"))).await?;
-        let arguments = grafana::arguments(&program.binary, &program.home, &config);
-        let command = CommandLine { program: program.binary.clone(), arguments };
-        Ok(self.services.ensure(&name, &command).await?)
+        Ok(changed)
     }
 
     async fn ensure_elsewhere(&self, wanted: &Wanted, external: &External) -> Result<bool> {
-        let dir = &external.jobs_dir;
+        let dir = external.jobs_dir.clone();
         let service = self.options.service.borrow().clone();
-        let changed = hold(dir, config::files_elsewhere(wanted, &service, dir)).await?;
+        let files = config::files_elsewhere(wanted, &service, &dir);
+        let failed = cetcd_runtime::Error::io(format!("write the files of {}", dir.display()));
+        let written = tokio::task::spawn_blocking(move || cetcd_host::sync_directory(&dir, &files)).await;
+        let changed = written.map_err(io::Error::from).flatten().map_err(failed)?;
         if !changed.is_empty() {
             let client = client_of(external);
             let reloaded = blocking(move || client.reload()).await;
@@ -139,18 +127,6 @@ impl ProcessWatchers {
             }
         }
         Ok(!changed.is_empty())
-    }
-
-    /// Why the process of one of ours does not run, where it does not.
-    async fn ended(&self, id: &PrometheusId) -> Option<String> {
-        match self.services.process(id.as_str()) {
-            Process::Running | Process::Unknown => None,
-            Process::Absent => Some("it has not been started yet".to_owned()),
-            Process::Exited { .. } => {
-                let words = self.services.last_words(id.as_str()).await;
-                Some(format!("its process exited; its last output was: {words}"))
-            }
-        }
     }
 }
 
@@ -166,12 +142,16 @@ impl Watchers for ProcessWatchers {
     }
 
     async fn observe(&self, id: &PrometheusId, ours: Option<&Ours>) -> Observation {
-        let (client, dir) = match (ours, self.options.external.get(id)) {
+        let (client, dir, down) = match (ours, self.options.external.get(id)) {
             (Some(ours), _) => {
+                let view = match self.workloads.observe(&WorkloadId::Prometheus(id.clone())).await {
+                    Ok(view) => view,
+                    Err(error) => return Observation { problem: Some(error.to_string()), ..Observation::default() },
+                };
                 let url = format!("http://{}", ours.listen);
-                (Client::new(&url, Some((USER, &ours.password))), self.services.dir(id.as_str()).join("config"))
+                (Client::new(&url, Some((USER, &ours.password))), view.dir.join(CONFIG_DIR), why_down(&view))
             }
-            (None, Some(external)) => (client_of(external), external.jobs_dir.clone()),
+            (None, Some(external)) => (client_of(external), external.jobs_dir.clone(), None),
             (None, None) => {
                 return Observation {
                     problem: Some("it is not listed in the `prometheus.external` setting".to_owned()),
@@ -180,9 +160,7 @@ impl Watchers for ProcessWatchers {
             }
         };
         let jobs = blocking(move || Ok(config::jobs_in(&dir))).await.unwrap_or_default();
-        if ours.is_some()
-            && let Some(why) = self.ended(id).await
-        {
+        if let Some(why) = down {
             return Observation { problem: Some(why), jobs, ..Observation::default() };
         }
         let asked = blocking(move || client.ready().and_then(|()| client.targets())).await;
@@ -193,7 +171,7 @@ impl Watchers for ProcessWatchers {
     }
 
     async fn remove(&self, id: &PrometheusId) -> Result<()> {
-        Ok(self.services.remove(id.as_str()).await?)
+        Ok(self.workloads.remove(&WorkloadId::Prometheus(id.clone())).await?)
     }
 
     fn addresses(&self, place: Placement) -> [SocketAddr; 2] {
@@ -202,8 +180,8 @@ impl Watchers for ProcessWatchers {
 
     async fn ensure_proxy(&self, wanted: Option<&Proxy>) -> Result<()> {
         match wanted {
-            Some(wanted) => proxy::ensure(&self.services, &self.options.proxy, wanted).await,
-            None => proxy::remove(&self.services).await,
+            Some(wanted) => proxy::ensure(self.workloads.as_ref(), wanted).await,
+            None => proxy::remove(self.workloads.as_ref()).await,
         }
     }
 
@@ -216,11 +194,11 @@ impl Watchers for ProcessWatchers {
     }
 
     fn can_run(&self) -> bool {
-        self.options.binary.is_some()
+        self.options.has_prometheus
     }
 
     fn changes(&self) -> watch::Receiver<u64> {
-        self.services.changes()
+        self.workloads.changes()
     }
 }
 
@@ -229,8 +207,23 @@ fn client_of(external: &External) -> Client {
     Client::new(&external.url, user)
 }
 
-fn grafana_of(id: &PrometheusId) -> String {
-    format!("{id}/grafana")
+/// Returns the reason if the process is known not to be running.
+fn why_down(view: &WorkloadView) -> Option<String> {
+    match view.process {
+        Process::Running | Process::Unknown => None,
+        Process::Absent => Some("it has not been started yet".to_owned()),
+        Process::Exited { .. } => Some(format!("its process exited; its last output was: {}", view.last_output)),
+    }
+}
+
+/// Returns the addresses of two servers at `place`. They get their usual `ports` if the IP address is not shared and
+/// those ports are free. Otherwise they get the ports of the placement.
+fn ports_at(place: Placement, ports: [u16; 2]) -> [SocketAddr; 2] {
+    let ip = place.client.ip();
+    let usual = ports.map(|port| SocketAddr::from((ip, port)));
+    let is_exclusive = ip == place.peer.ip() && ip != Ipv4Addr::LOCALHOST;
+    let is_free = |address: &SocketAddr| TcpListener::bind(address).is_ok();
+    if is_exclusive && usual.iter().all(is_free) { usual } else { [place.client, place.peer] }
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {

@@ -1,7 +1,7 @@
 //! A Prometheus for instances: what it and its Grafana are set up with, running them, and asking them how it goes.
 //!
 //! ```text
-//!   controller ── Wanted ─► ProcessWatchers ─► config (files) ─► prometheus, a process of this host
+//!   controller ── Wanted ─► ProcessWatchers ─► config (files) ─► prometheus, a workload of this host
 //!                                 └─► client ─► its API: what it reads      └─► metrics proxy ─► members
 //! ```
 //!
@@ -16,6 +16,7 @@ mod config;
 mod error;
 mod grafana;
 mod host;
+mod programs;
 mod proxy;
 
 use std::{
@@ -30,6 +31,7 @@ use tokio::sync::watch;
 
 pub use error::{Error, Result};
 pub use host::{External, GrafanaProgram, Options, ProcessWatchers, Service, find_binary};
+pub use programs::Programs;
 pub use proxy::Proxy;
 
 /// The one user of every Prometheus of ours.

@@ -1,20 +1,15 @@
-//! The metrics proxy as a process of this host.
+//! The metrics proxy as a workload of this host.
 
 use std::{
     io,
     net::{Ipv4Addr, SocketAddr, TcpListener},
-    path::Path,
 };
 
 use cetcd_core::{member::KeyPair, observed::Process};
 use cetcd_metrics_proxy::{CA_FILE, CERTIFICATE_FILE, KEY_FILE, LISTEN_FILE};
-use cetcd_runtime_process::{CommandLine, Files, Services};
+use cetcd_runtime::{Files, OnChange, Workload, WorkloadId, WorkloadSpec, Workloads};
 
 use crate::{Error, Result};
-
-/// Among the services; its second part says which program it is.
-const FOLDER: &str = "proxy";
-const NAME: &str = "proxy/metrics-proxy";
 
 /// The metrics proxy as it should be.
 #[derive(Clone, PartialEq, Eq)]
@@ -27,23 +22,18 @@ pub struct Proxy {
     pub server: KeyPair,
 }
 
-/// Sees to it that it runs as wanted. `command` lacks the folder of its files.
-pub async fn ensure(services: &Services, command: &CommandLine, wanted: &Proxy) -> Result<()> {
+/// Configures and starts the proxy.
+pub async fn ensure(workloads: &dyn Workloads, wanted: &Proxy) -> Result<()> {
     let files = Files::from([
         (LISTEN_FILE.into(), wanted.listen.to_string().into()),
         (CA_FILE.into(), wanted.ca.clone().into()),
         (CERTIFICATE_FILE.into(), wanted.server.cert.clone().into()),
         (KEY_FILE.into(), wanted.server.key.clone().into()),
     ]);
-    let changed = services.hold(NAME, "config", files).await?;
-    if changed.contains(Path::new(LISTEN_FILE)) {
-        // It reads that only when it starts.
-        services.stop(NAME).await?;
-    }
-    let dir = services.dir(NAME).join("config").display().to_string();
-    let arguments = command.arguments.iter().cloned().chain(["--dir".to_owned(), dir]).collect();
-    services.ensure(NAME, &CommandLine { program: command.program.clone(), arguments }).await?;
-    let has_ended = matches!(services.process(NAME), Process::Exited { .. });
+    // The proxy reads its address only at startup.
+    let on_change = OnChange::RestartFor(LISTEN_FILE.into());
+    workloads.ensure(&WorkloadSpec { workload: Workload::MetricsProxy, files, on_change }).await?;
+    let has_ended = matches!(workloads.observe(&WorkloadId::MetricsProxy).await?.process, Process::Exited { .. });
     if has_ended && TcpListener::bind(wanted.listen).is_err_and(|error| error.kind() == io::ErrorKind::AddrInUse) {
         return Err(Error::AddressInUse { address: wanted.listen });
     }
@@ -51,11 +41,11 @@ pub async fn ensure(services: &Services, command: &CommandLine, wanted: &Proxy) 
 }
 
 /// Ends it and removes its files, where there is one.
-pub async fn remove(services: &Services) -> Result<()> {
-    if services.process(NAME) == Process::Absent {
+pub async fn remove(workloads: &dyn Workloads) -> Result<()> {
+    if workloads.observe(&WorkloadId::MetricsProxy).await?.process == Process::Absent {
         return Ok(());
     }
-    Ok(services.remove(FOLDER).await?)
+    Ok(workloads.remove(&WorkloadId::MetricsProxy).await?)
 }
 
 /// Where a new one can listen. Members are at addresses of this host, so a Prometheus that reads them runs here, too.

@@ -350,7 +350,7 @@ impl Endpoint {
         let (dir, path) = (self.dir(), shared::route_path(&self.dir(), instance.as_str()));
         let text = serde_json::to_vec(route).map_err(|error| Error::io("write a route")(error.into()))?;
         let failed = Error::io(format!("write {}", path.display()));
-        let write = move || files::make_dir(&shared::routes_dir(&dir)).and_then(|()| files::put(&path, &text));
+        let write = move || files::private_dir(&shared::routes_dir(&dir)).and_then(|()| files::put(&path, &text));
         blocking(write).await.map_err(failed)
     }
 
@@ -386,7 +386,7 @@ impl Endpoint {
     async fn start(&self) -> Result<(), Error> {
         let logs = self.dir().join("log");
         let failed = Error::io(format!("create {}", logs.display()));
-        blocking(move || files::make_dir(&logs)).await.map_err(failed)?;
+        blocking(move || files::private_dir(&logs)).await.map_err(failed)?;
         self.put_limits().await;
         self.process.start(&self.command, self.session_wrapper.as_ref(), None).await.map(drop)
     }

@@ -2,35 +2,12 @@
 
 use std::{
     fs, io,
-    os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt},
+    os::unix::fs::{MetadataExt, PermissionsExt},
     path::Path,
 };
 
 use cetcd_core::presence::{Doubt, Presence};
-use cetcd_host::files::write_atomically;
-
-/// Makes a folder and its parents, 0700.
-pub fn make_dir(dir: &Path) -> io::Result<()> {
-    fs::DirBuilder::new().recursive(true).mode(0o700).create(dir)
-}
-
-/// Gives a private file this text, durably. A file that has it already is left alone, but for its mode.
-pub fn put(path: &Path, text: &[u8]) -> io::Result<()> {
-    match fs::read(path) {
-        Ok(present) if present == text => {
-            if fs::metadata(path)?.permissions().mode() & 0o777 != 0o600 {
-                fs::set_permissions(path, fs::Permissions::from_mode(0o600))?;
-            }
-            Ok(())
-        }
-        _ => write_atomically(path, text, true),
-    }
-}
-
-/// Removes a file; none is fine.
-pub fn remove(path: &Path) -> io::Result<()> {
-    absent_is_fine(fs::remove_file(path))
-}
+pub use cetcd_host::files::{absent_is_fine, private_dir, put, remove, remove_empty_dir};
 
 /// Removes a folder and all in it; none is fine. Folders of ours that were closed are opened for it.
 pub fn remove_tree(path: &Path) -> io::Result<()> {
@@ -53,22 +30,6 @@ fn open_tree(path: &Path) -> io::Result<()> {
         }
     }
     Ok(())
-}
-
-/// Removes a folder where nothing is in it.
-pub fn remove_empty_dir(path: &Path) -> io::Result<()> {
-    match fs::remove_dir(path) {
-        Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
-        other => absent_is_fine(other),
-    }
-}
-
-/// Turns "not found" into success.
-pub fn absent_is_fine<T: Default>(result: io::Result<T>) -> io::Result<T> {
-    match result {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(T::default()),
-        other => other,
-    }
 }
 
 /// Whether there is a folder at `path` that can be read. Only what is not found in a folder that can be read is absent:

@@ -12,7 +12,7 @@ use cetcd_core::{
     observed::MemberData,
 };
 
-use cetcd_runtime::{NewData, PlainSnapshot};
+use cetcd_runtime::{CommandLine, NewData, PlainSnapshot};
 
 /// The knowledge of etcd's flags, files and tools, kept out of the runtime.
 #[async_trait]
@@ -58,13 +58,4 @@ pub struct MemberToMake {
     pub new: NewData,
     /// Its data directory.
     pub data: PathBuf,
-}
-
-/// A binary and its arguments.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CommandLine {
-    /// The binary.
-    pub program: PathBuf,
-    /// Its arguments.
-    pub arguments: Vec<String>,
 }

@@ -1,5 +1,5 @@
 //! Members and the endpoint as processes of this machine, which outlive this program: [`ProcessMembers`] and
-//! [`ProcessEndpoints`], each with folders of its own in one root.
+//! [`ProcessEndpoints`], each with folders of its own in one root. [`ProcessWorkloads`] has a separate root.
 //!
 //! ```text
 //! root/address-block                         the B of 127.B.0.0/16
@@ -23,7 +23,6 @@ mod endpoint;
 mod endpoints;
 mod files;
 mod find;
-mod folder;
 mod handle;
 mod heartbeat;
 mod identity;
@@ -34,9 +33,9 @@ mod members;
 mod quarantine;
 mod record;
 mod replace;
-mod services;
 mod spawn;
 mod supervised;
+mod workloads;
 
 #[cfg(test)]
 mod tests;
@@ -55,13 +54,13 @@ pub use self::{
     disks::{Place, measure},
     endpoint::endpoint_dir,
     endpoints::ProcessEndpoints,
-    folder::Files,
-    launcher::{CommandLine, Launcher, MemberToMake},
+    launcher::{Launcher, MemberToMake},
     logs::keep_small,
     members::ProcessMembers,
-    services::{ServiceOptions, Services, hold, ports_at},
     spawn::exec_session,
+    workloads::{ProcessWorkloads, WorkloadOptions},
 };
+pub use cetcd_runtime::CommandLine;
 use cetcd_runtime::Error;
 
 /// How members and the endpoint are run as processes.
@@ -124,7 +123,7 @@ impl Options {
     async fn open_root(&self) -> Result<PathBuf, Error> {
         let given = self.root.clone();
         let failed = Error::io(format!("open {}", given.display()));
-        let make = move || std::path::absolute(given).and_then(|root| files::make_dir(&root).map(|()| root));
+        let make = move || std::path::absolute(given).and_then(|root| files::private_dir(&root).map(|()| root));
         blocking(make).await.map_err(failed)
     }
 }

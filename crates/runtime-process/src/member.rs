@@ -122,10 +122,10 @@ impl Member {
         }
         let (dir, to_write, certificates) = (self.dir().to_owned(), paths.clone(), spec.certificates.clone());
         let write = move || {
-            files::make_dir(&dir)?;
-            files::make_dir(&dir.join("log"))?;
-            files::make_dir(&dir.join("tls"))?;
-            files::make_dir(&to_write.data)?;
+            files::private_dir(&dir)?;
+            files::private_dir(&dir.join("log"))?;
+            files::private_dir(&dir.join("tls"))?;
+            files::private_dir(&to_write.data)?;
             put_or_remove(&to_write.ca, certificates.ca.as_bytes())?;
             put_or_remove(&to_write.peer_ca, certificates.peer_ca.as_bytes())?;
             put_shown(&to_write, &certificates)

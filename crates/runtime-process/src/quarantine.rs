@@ -21,7 +21,7 @@ pub fn put(data: &Path, folder: &Path, name: &str) -> io::Result<()> {
     if files::is_free(data)? {
         return Ok(());
     }
-    files::make_dir(folder)?;
+    files::private_dir(folder)?;
     let names = std::iter::once(name.to_owned()).chain((2..=u32::MAX).map(|n| format!("{name}-{n}")));
     for free in names.map(|name| folder.join(name)) {
         if files::is_free(&free)? {

@@ -22,7 +22,7 @@ const MADE_BY: &str = "restored-by";
 
 /// Makes room beside the data in `dir` for new data; answers its path, at which nothing is.
 pub fn prepare(dir: &Path) -> io::Result<PathBuf> {
-    files::make_dir(dir)?;
+    files::private_dir(dir)?;
     let making = dir.join(MAKING);
     files::remove_tree(&making)?;
     for name in files::names(dir)?.iter().filter(|name| name.starts_with(HALF_MADE)) {
@@ -52,7 +52,7 @@ pub fn swap(dir: &Path, quarantined: &Path, ordinal: u32, token: &str) -> io::Re
     }
     if !files::is_free(&data)? {
         let kept = quarantined.join(token);
-        files::make_dir(&kept)?;
+        files::private_dir(&kept)?;
         fs::rename(&data, free(&kept, ordinal)?)?;
         File::open(&kept)?.sync_all()?;
     }

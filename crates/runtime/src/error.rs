@@ -1,7 +1,11 @@
 //! What a runtime could not do.
 
+use std::path::PathBuf;
+
 use cetcd_core::{InstanceId, epoch::Epoch, presence::Doubt};
 use serde::{Deserialize, Serialize};
+
+use crate::WorkloadId;
 
 /// What a runtime could not do.
 #[derive(Debug, Clone, thiserror::Error, Serialize, Deserialize)]
@@ -33,6 +37,23 @@ pub enum Error {
         /// Why.
         reason: String,
     },
+    /// The host has no program for a workload.
+    #[error("cannot start {workload}: its program is not installed on this host")]
+    NotInstalled {
+        /// The workload.
+        workload: WorkloadId,
+    },
+    /// A workload's file would be outside its configuration directory.
+    #[error("invalid file name {path:?} for {workload}: it must be a relative path without `..`")]
+    WorkloadFile {
+        /// The workload.
+        workload: WorkloadId,
+        /// The rejected path.
+        path: PathBuf,
+    },
+    /// A workload was requested from the agent of a host.
+    #[error("this agent does not run workloads; only the agent in a pod does")]
+    NoWorkloads,
     /// The operating system refused.
     #[error("cannot {doing}: {source}")]
     Io {
@@ -122,7 +143,14 @@ impl Error {
 
     /// Whether the same call may succeed later without anything being changed by a person.
     pub fn is_retryable(&self) -> bool {
-        !matches!(self, Self::UnknownSubnet { .. } | Self::Software { retryable: false, .. })
+        !matches!(
+            self,
+            Self::UnknownSubnet { .. }
+                | Self::NotInstalled { .. }
+                | Self::WorkloadFile { .. }
+                | Self::NoWorkloads
+                | Self::Software { retryable: false, .. }
+        )
     }
 }
 

@@ -1,9 +1,12 @@
-//! What starts, stops and observes members and endpoints. The planner decides, a runtime does.
+//! The contract between the controller and a runtime. The planner decides, and a runtime acts.
 //!
-//! The contract has three parts, which may be of different runtimes: [`Members`] runs members and works on their data
-//! where that is, [`Endpoints`] lets clients in, [`Software`] brings versions of etcd to where members run. Nothing in it
-//! is a path of a member's data or a pid: `docs/adding-a-runtime.md`. The crate `runtime-process` implements it with processes on
-//! this host.
+//! - [`Members`] runs members and works on their data.
+//! - [`Endpoints`] gives clients an address to connect to.
+//! - [`Software`] installs etcd versions where members run.
+//! - [`Workloads`] runs companion processes, such as a Prometheus.
+//!
+//! Each trait may be implemented by a different runtime. The crate `runtime-process` uses processes on this host. See
+//! `docs/adding-a-runtime.md`.
 
 mod endpoints;
 mod error;
@@ -11,6 +14,7 @@ mod fingerprint;
 mod members;
 mod orchestrator;
 mod software;
+mod workloads;
 
 use std::net::SocketAddr;
 
@@ -25,6 +29,10 @@ pub use self::{
     members::{MemberView, Members, MembersView, NewData, PlainSnapshot, Stop},
     orchestrator::{Layout, Objects, Orchestrated, Orchestrator},
     software::Software,
+    workloads::{
+        CONFIG_DIR, CommandLine, Files, OnChange, Workload, WorkloadId, WorkloadKind, WorkloadPrograms, WorkloadSpec,
+        WorkloadView, Workloads,
+    },
 };
 
 /// Where something can be reached.

@@ -8,8 +8,9 @@ use std::{
 };
 
 use anyhow::{Context, Result};
-use cetcd_prometheus::{Options, ProcessWatchers, Service};
-use cetcd_runtime_process::{CommandLine, ServiceOptions, Services};
+use cetcd_host::files::private_dir;
+use cetcd_prometheus::{Options, ProcessWatchers, Programs, Service};
+use cetcd_runtime_process::{CommandLine, ProcessWorkloads, WorkloadOptions};
 use cetcd_service::PrometheusCatalogue;
 use tokio::sync::watch;
 
@@ -34,26 +35,18 @@ pub async fn watchers(
     session_wrapper: Option<CommandLine>,
     proxy: CommandLine,
 ) -> Result<Arc<ProcessWatchers>> {
-    let mut options = ServiceOptions::new(dir.join("runtime").join("prometheus"));
-    options.session_wrapper = session_wrapper;
-    let binaries = [
-        ("prometheus", settings.prometheus.program()?),
-        ("grafana", settings.grafana.program().map(|grafana| grafana.binary)),
-    ];
-    let name = |path: std::path::PathBuf| path.file_name().map(|name| name.to_string_lossy().into_owned());
-    options.programs = binaries.into_iter().filter_map(|(of, path)| Some((of, path.and_then(name)?))).collect();
-    // Like the endpoint it is known by its first argument.
-    options.programs.insert("metrics-proxy", "metrics-proxy".to_owned());
-    let services = Services::open(options).await?;
+    let programs = Programs { prometheus: settings.prometheus.program()?, grafana: settings.grafana.program(), proxy };
     let options = Options {
-        binary: settings.prometheus.program()?,
-        grafana: settings.grafana.program(),
+        has_prometheus: programs.prometheus.is_some(),
+        has_grafana: programs.grafana.is_some(),
         service,
         interval_seconds: settings.prometheus.scrape_interval_seconds,
         external: settings.prometheus.elsewhere()?,
-        proxy,
     };
-    Ok(ProcessWatchers::new(options, services))
+    let root = dir.join("runtime").join("prometheus");
+    private_dir(&root).with_context(|| format!("cannot create {}", root.display()))?;
+    let workloads = WorkloadOptions { session_wrapper, ..WorkloadOptions::new(root, Arc::new(programs)) };
+    Ok(ProcessWatchers::new(options, ProcessWorkloads::open(workloads).await?))
 }
 
 /// Where a process of this host reaches the API, which is served at `address`, and the CA that verifies it.

@@ -92,16 +92,16 @@ fn elsewhere_a_job_is_a_file_with_absolute_paths() {
     assert_eq!(job["http_sd_configs"][0]["authorization"]["credentials_file"], "/jobs/token");
 }
 
-#[tokio::test]
-async fn which_instances_are_named_is_read_back_from_the_files() {
+#[test]
+fn which_instances_are_named_is_read_back_from_the_files() {
     let both = BTreeSet::from([id("etcd-aaaaaaaa"), id("etcd-bbbbbbbb")]);
     let dir = tempfile::tempdir().unwrap();
     assert!(jobs_in(dir.path()).is_empty());
     let here = files(&wanted(), &ours(), &service(), 15).unwrap();
     for files in [here, files_elsewhere(&wanted(), &service(), dir.path())] {
-        cetcd_runtime_process::hold(dir.path(), files).await.unwrap();
+        cetcd_host::sync_directory(dir.path(), &files).unwrap();
         assert_eq!(jobs_in(dir.path()), both);
     }
-    cetcd_runtime_process::hold(dir.path(), Files::new()).await.unwrap();
+    cetcd_host::sync_directory(dir.path(), &Files::new()).unwrap();
     assert!(jobs_in(dir.path()).is_empty());
 }

@@ -5,10 +5,11 @@
 use std::{fs, os::unix::fs::PermissionsExt};
 
 use cetcd_core::InstanceId;
-use cetcd_runtime_process::ServiceOptions;
+use cetcd_runtime::{CommandLine, WorkloadKind, WorkloadPrograms};
+use cetcd_runtime_process::{ProcessWorkloads, WorkloadOptions};
 
 use super::*;
-use crate::Job;
+use crate::{Job, Programs};
 
 fn stand_in(dir: &Path, name: &str) -> PathBuf {
     let path = dir.join(name);
@@ -36,17 +37,41 @@ fn wanted(instances: &[&str]) -> Wanted {
     Wanted { id: id(), token: "token".to_owned(), jobs: instances.iter().map(job).collect(), ours: Some(ours) }
 }
 
-async fn watchers(root: &Path) -> Arc<ProcessWatchers> {
-    let grafana = GrafanaProgram { binary: stand_in(root, "grafana"), home: root.join("home") };
+fn programs(root: &Path) -> Programs {
+    Programs {
+        prometheus: Some(stand_in(root, "prometheus")),
+        grafana: Some(GrafanaProgram { binary: stand_in(root, "grafana"), home: root.join("home") }),
+        proxy: CommandLine { program: stand_in(root, "cetcd"), arguments: vec!["metrics-proxy".to_owned()] },
+    }
+}
+
+async fn watchers_with(root: &Path, programs: Programs) -> Arc<ProcessWatchers> {
     let options = Options {
-        binary: Some(stand_in(root, "prometheus")),
-        grafana: Some(grafana),
+        has_prometheus: programs.prometheus.is_some(),
+        has_grafana: programs.grafana.is_some(),
         service: watch::channel(Service { url: "http://127.0.0.1:8379".to_owned(), ca: None, name: None }).1,
         interval_seconds: 15,
         external: BTreeMap::new(),
-        proxy: CommandLine { program: stand_in(root, "cetcd"), arguments: vec!["metrics-proxy".to_owned()] },
     };
-    ProcessWatchers::new(options, Services::open(ServiceOptions::new(root.join("services"))).await.unwrap())
+    let workloads = WorkloadOptions::new(root.join("services"), Arc::new(StandIns(programs)));
+    ProcessWatchers::new(options, ProcessWorkloads::open(workloads).await.unwrap())
+}
+
+async fn watchers(root: &Path) -> Arc<ProcessWatchers> {
+    watchers_with(root, programs(root)).await
+}
+
+/// Accepts any process name, because the stand-ins replace themselves with `sleep`.
+struct StandIns(Programs);
+
+impl WorkloadPrograms for StandIns {
+    fn command(&self, workload: &Workload, dir: &Path) -> Option<CommandLine> {
+        self.0.command(workload, dir)
+    }
+
+    fn process_name(&self, _: WorkloadKind) -> Option<String> {
+        None
+    }
 }
 
 /// What the stand-in was started with, once it has written that down.
@@ -84,16 +109,8 @@ async fn both_are_started_with_their_files_adopted_and_removed_without_a_trace()
 #[tokio::test]
 async fn what_goes_goes_from_the_files_though_there_is_no_binary_any_more() {
     let root = tempfile::tempdir().unwrap();
-    let services = Services::open(ServiceOptions::new(root.path())).await.unwrap();
-    let options = Options {
-        binary: None,
-        grafana: None,
-        service: watch::channel(Service { url: "http://127.0.0.1:8379".to_owned(), ca: None, name: None }).1,
-        interval_seconds: 15,
-        external: BTreeMap::new(),
-        proxy: CommandLine { program: stand_in(root.path(), "cetcd"), arguments: vec!["metrics-proxy".to_owned()] },
-    };
-    let watchers = ProcessWatchers::new(options, services);
+    let programs = Programs { prometheus: None, grafana: None, ..programs(root.path()) };
+    let watchers = watchers_with(root.path(), programs).await;
     for instances in [&["etcd-aaaaaaaa"][..], &[]] {
         let wanted = wanted(instances);
         assert!(matches!(watchers.ensure(&wanted).await, Err(Error::NoBinary)));
@@ -120,4 +137,28 @@ async fn a_metrics_proxy_is_started_anew_at_another_address_and_leaves_nothing()
     arguments(&folder).await;
     watchers.ensure_proxy(None).await.unwrap();
     assert!(!root.path().join("services/proxy").exists());
+}
+
+#[test]
+fn processes_are_identified_by_binary_name_or_subcommand() {
+    let root = tempfile::tempdir().unwrap();
+    let programs = programs(root.path());
+    let kinds = [WorkloadKind::Prometheus, WorkloadKind::Grafana, WorkloadKind::MetricsProxy];
+    assert_eq!(kinds.map(|kind| programs.process_name(kind).unwrap()), ["prometheus", "grafana", "metrics-proxy"]);
+}
+
+#[test]
+fn usual_ports_are_used_only_if_they_are_free() {
+    let ip = Ipv4Addr::new(127, 251, 7, 9);
+    let place = Placement { client: (ip, 2379).into(), peer: (ip, 2380).into() };
+    let taken = TcpListener::bind((ip, 0)).unwrap();
+    let port = taken.local_addr().unwrap().port();
+    assert_eq!(ports_at(place, [port, port]), [place.client, place.peer]);
+    drop(taken);
+    // A child process of another test shares the socket between its fork and its exec.
+    let dropped = std::time::Instant::now();
+    while ports_at(place, [port, port]) != [SocketAddr::from((ip, port)); 2] {
+        assert!(dropped.elapsed().as_secs() < 20, "the port is still in use");
+        std::thread::yield_now();
+    }
 }

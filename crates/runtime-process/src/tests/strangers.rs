@@ -5,6 +5,8 @@ use std::{
     process::{Child, Command},
 };
 
+use cetcd_runtime::{WorkloadId, Workloads};
+
 use super::*;
 
 /// Runs a script that is called as etcd is, and names the member's folder as etcd does. It waits without a child.
@@ -111,14 +113,14 @@ async fn a_strangers_process_with_the_endpoints_marker_does_not_keep_it_closed()
 }
 
 #[tokio::test]
-async fn a_strangers_process_with_a_services_marker_makes_no_service() {
+async fn a_foreign_process_with_a_workloads_marker_is_not_adopted() {
     let root = tempfile::tempdir().unwrap();
     let mut stranger = Stranger::start(&root.path().join("prom-abcd1234"), None);
     until(async || !Fixture::pids(&root.path().join("prom-abcd1234")).is_empty()).await;
-    let mut options = ServiceOptions::new(root.path());
-    options.programs.insert("prometheus", "prometheus".to_owned());
-    let services = Services::open(options).await.unwrap();
-    assert_eq!(services.process("prom-abcd1234"), Process::Absent);
-    services.remove("prom-abcd1234").await.unwrap();
+    let programs = Arc::new(crate::workloads::tests::Sleep(Some("prometheus")));
+    let workloads = ProcessWorkloads::open(WorkloadOptions::new(root.path(), programs)).await.unwrap();
+    let id = WorkloadId::Prometheus(cetcd_core::PrometheusId::parse("prom-abcd1234").unwrap());
+    assert_eq!(workloads.observe(&id).await.unwrap().process, Process::Absent);
+    workloads.remove(&id).await.unwrap();
     assert!(stranger.runs());
 }

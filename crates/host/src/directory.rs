@@ -1,4 +1,4 @@
-//! A folder that holds certain private files and nothing else.
+//! Keeps a directory equal to a set of private files.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -8,14 +8,14 @@ use std::{
 
 use super::files;
 
-/// The files of a folder, by their path within it.
-pub type Files = BTreeMap<PathBuf, Vec<u8>>;
+type Files = BTreeMap<PathBuf, Vec<u8>>;
 
-/// Makes `dir` hold `wanted` and nothing else, each file replaced in one step. What is new comes first and what is no
-/// longer wanted goes last, so that a reader of one file finds those that it names. Answers which files changed, came
-/// or went.
-pub fn hold(dir: &Path, wanted: &Files) -> io::Result<BTreeSet<PathBuf>> {
-    files::make_dir(dir)?;
+/// Makes `dir` contain exactly the `wanted` files, which are given by relative path. Returns the paths that were added,
+/// changed or deleted.
+///
+/// Each file is replaced atomically. Deletions come last, so a reader of one file finds the files that it refers to.
+pub fn sync_directory(dir: &Path, wanted: &Files) -> io::Result<BTreeSet<PathBuf>> {
+    files::private_dir(dir)?;
     let mut changed = BTreeSet::new();
     // Deeper ones first: a file at the top names those below.
     let mut names: Vec<&PathBuf> = wanted.keys().collect();
@@ -23,7 +23,7 @@ pub fn hold(dir: &Path, wanted: &Files) -> io::Result<BTreeSet<PathBuf>> {
     for name in names {
         let path = dir.join(name);
         if let Some(parent) = path.parent() {
-            files::make_dir(parent)?;
+            files::private_dir(parent)?;
         }
         if fs::read(&path).ok().as_ref() != Some(&wanted[name]) {
             changed.insert(name.clone());
@@ -63,23 +63,23 @@ mod tests {
     }
 
     #[test]
-    fn a_folder_holds_what_is_wanted_and_nothing_else() {
+    fn directory_contains_exactly_the_wanted_files() {
         let root = tempfile::tempdir().unwrap();
         let dir = root.path().join("config");
-        assert_eq!(hold(&dir, &wanted(&[("main.yml", "1"), ("keys/a/key", "a")])).unwrap().len(), 2);
-        assert!(hold(&dir, &wanted(&[("main.yml", "1"), ("keys/a/key", "a")])).unwrap().is_empty());
-        let changed = hold(&dir, &wanted(&[("main.yml", "2"), ("keys/b/key", "b")])).unwrap();
+        assert_eq!(sync_directory(&dir, &wanted(&[("main.yml", "1"), ("keys/a/key", "a")])).unwrap().len(), 2);
+        assert!(sync_directory(&dir, &wanted(&[("main.yml", "1"), ("keys/a/key", "a")])).unwrap().is_empty());
+        let changed = sync_directory(&dir, &wanted(&[("main.yml", "2"), ("keys/b/key", "b")])).unwrap();
         assert_eq!(changed, wanted(&[("main.yml", ""), ("keys/a/key", ""), ("keys/b/key", "")]).into_keys().collect());
         assert!(!dir.join("keys/a").exists());
         assert_eq!(fs::read_to_string(dir.join("main.yml")).unwrap(), "2");
     }
 
     #[test]
-    fn its_files_are_read_by_their_owner_alone() {
+    fn files_are_readable_only_by_their_owner() {
         let root = tempfile::tempdir().unwrap();
-        hold(root.path(), &wanted(&[("keys/a", "a")])).unwrap();
+        sync_directory(root.path(), &wanted(&[("keys/a", "a")])).unwrap();
         fs::set_permissions(root.path().join("keys/a"), fs::Permissions::from_mode(0o644)).unwrap();
-        hold(root.path(), &wanted(&[("keys/a", "a")])).unwrap();
+        sync_directory(root.path(), &wanted(&[("keys/a", "a")])).unwrap();
         let mode = |name: &str| fs::metadata(root.path().join(name)).unwrap().permissions().mode() & 0o777;
         assert_eq!((mode("keys"), mode("keys/a")), (0o700, 0o600));
     }
