@@ -1,6 +1,7 @@
 //! The control plane's side.
 
 mod contract;
+mod workloads;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -36,7 +37,7 @@ use tokio_util::io::ReaderStream;
 
 use crate::{
     certificates,
-    protocol::{CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData},
+    protocol::{CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData, WORKLOAD_EXITED},
 };
 
 /// How long a connection may take to come about.
@@ -81,6 +82,7 @@ pub struct Remote {
     /// Why its heartbeat is missing, while it is.
     lost: watch::Sender<Option<Error>>,
     traffic: Mutex<BTreeMap<InstanceId, Traffic>>,
+    workload_changes: watch::Sender<u64>,
 }
 
 impl Remote {
@@ -110,7 +112,8 @@ impl Remote {
             connector.with_server_name_resolver(FixedServerNameResolver::new(name)).enable_http1().wrap_connector(tcp);
         let client = Client::builder(TokioExecutor::new()).pool_timer(TokioTimer::new()).build(connector);
         let (observed, traffic, lost) = (Mutex::default(), Mutex::default(), watch::Sender::new(None));
-        let remote = Arc::new(Self { address, client, leadership, changes, observed, lost, traffic });
+        let workload_changes = watch::Sender::new(0);
+        let remote = Arc::new(Self { address, client, leadership, changes, observed, lost, traffic, workload_changes });
         tokio::spawn(follow(Arc::downgrade(&remote), timeout));
         remote
     }
@@ -215,6 +218,7 @@ impl Remote {
         let is_lost = why.is_some();
         let is_news = self.lost.send_if_modified(|lost| std::mem::replace(lost, why).is_some() != is_lost);
         if is_news || !is_lost {
+            self.workload_changes.send_modify(|count| *count += 1);
             for instance in self.observed.lock().unwrap_or_else(PoisonError::into_inner).iter() {
                 // There may be no receiver.
                 let _ = self.changes.send(instance.clone());
@@ -239,6 +243,8 @@ impl Remote {
                 let line: Vec<u8> = rest.drain(..=end).collect();
                 if let Some(instance) = std::str::from_utf8(&line[..end]).ok().and_then(InstanceId::parse) {
                     let _ = self.changes.send(instance);
+                } else if line[..end] == *WORKLOAD_EXITED.as_bytes() {
+                    self.workload_changes.send_modify(|count| *count += 1);
                 }
             }
         }

@@ -4,7 +4,8 @@
 //! controller ─► Remote ──mTLS──► agent ─► Members, Endpoints, Software (of its own machine or pod) ─► etcd
 //! ```
 //!
-//! The agent does what the newest leader asks, and decides nothing. In a pod it also restarts a member that is meant to run.
+//! The agent does what the newest leader asks, and decides nothing. In a pod it also restarts the member and
+//! the workloads that should be running.
 //!
 //! Both sides present a certificate of one authority that issues for nothing else: [`certificates`]. A holder of that of
 //! the control plane may do everything to every member, and read their keys.

@@ -5,7 +5,7 @@
 //! | `POST /v1/call` | a [`Call`] | the result of the method, or its error |
 //! | `POST /v1/make-data` with the header [`MAKE_DATA`] | the plain snapshot | the same |
 //! | `POST /v1/test-restore` with the header [`RESTORE_TEST`] | the plain snapshot | the same |
-//! | `GET /v1/changes` | | a line for each instance of which a process ended; an empty one every [`BEAT`] |
+//! | `GET /v1/changes` | | a line for each instance of which a process ended; [`WORKLOAD_EXITED`]; an empty one every [`BEAT`] |
 
 use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
@@ -13,7 +13,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     member::{LogRange, MemberCertificates, MemberSpec},
 };
-use cetcd_runtime::{EndpointSpec, NewData, Stop};
+use cetcd_runtime::{EndpointSpec, NewData, Stop, WorkloadId, WorkloadSpec};
 use serde::{Deserialize, Serialize};
 
 pub const CALL: &str = "/v1/call";
@@ -29,6 +29,9 @@ pub const RESTORE_TEST: &str = "cetcd-restore-test";
 
 /// The header with the [`Epoch`](cetcd_core::epoch::Epoch) of a caller that leads.
 pub const EPOCH: &str = "cetcd-epoch";
+
+/// The line that reports the exit of a workload. Earlier releases ignore it, because it is not an instance ID.
+pub const WORKLOAD_EXITED: &str = "workload";
 
 /// How often an agent shows that it lives while nothing changes.
 pub const BEAT: Duration = Duration::from_millis(500);
@@ -63,6 +66,36 @@ pub enum Call {
     RemoveEndpoint { instance: InstanceId },
     ObserveEndpoint { instance: InstanceId },
     Traffic,
+    Workload(WorkloadCall),
+}
+
+/// A method of [`Workloads`](cetcd_runtime::Workloads). No variant names a program: the agent chooses the command.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum WorkloadCall {
+    Ensure(Box<WorkloadSpec>),
+    Observe(WorkloadId),
+    Stop(WorkloadId),
+    Remove(WorkloadId),
+}
+
+impl WorkloadCall {
+    fn longest(&self) -> Duration {
+        Duration::from_secs(match self {
+            Self::Remove(_) => 15 * 60,
+            Self::Ensure(_) | Self::Stop(_) => 60,
+            Self::Observe(_) => 15,
+        })
+    }
+
+    fn change(&self) -> Option<String> {
+        match self {
+            Self::Ensure(spec) => Some(format!("start-workload {}", spec.workload.id())),
+            Self::Observe(_) => None,
+            Self::Stop(id) => Some(format!("stop-workload {id}")),
+            Self::Remove(id) => Some(format!("remove-workload {id}")),
+        }
+    }
 }
 
 impl Call {
@@ -79,6 +112,7 @@ impl Call {
             | Self::EnsureVersion(_)
             | Self::RaisesRevisions(_) => Duration::from_secs(15 * 60),
             Self::Ensure(_) | Self::PutCertificates { .. } | Self::Stop { .. } => Duration::from_secs(60),
+            Self::Workload(call) => call.longest(),
             _ => Duration::from_secs(15),
         }
     }
@@ -102,6 +136,7 @@ impl Call {
             Self::Resume { instance } => format!("resume {instance}"),
             Self::EndConnections { instance, .. } => format!("end-connections {instance}"),
             Self::RemoveEndpoint { instance } => format!("remove-route {instance}"),
+            Self::Workload(call) => return call.change(),
             Self::Place { .. }
             | Self::Examine { .. }
             | Self::Log { .. }

@@ -29,7 +29,9 @@ use tracing::{info, warn};
 use crate::{
     Supervisor, certificates,
     fence::Fence,
-    protocol::{BEAT, CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData, RESTORE_TEST, TEST},
+    protocol::{
+        BEAT, CALL, CHANGES, Call, DATA, EPOCH, MAKE_DATA, MakeData, RESTORE_TEST, TEST, WORKLOAD_EXITED, WorkloadCall,
+    },
 };
 
 /// Connections at a time; more wait.
@@ -47,7 +49,7 @@ pub struct Agent {
     pub members: Arc<dyn Members>,
     /// Lets clients in.
     pub endpoints: Arc<dyn Endpoints>,
-    /// Restarts the member of a pod; absent on a host, where the control plane does.
+    /// Restarts the member and the workloads of a pod; absent on a host, where the control plane does.
     pub supervisor: Option<Arc<Supervisor>>,
     /// Brings versions of etcd to this machine.
     pub software: Arc<dyn Software>,
@@ -198,6 +200,18 @@ impl Agent {
             Call::RemoveEndpoint { instance } => result(endpoints.remove(&instance).await),
             Call::ObserveEndpoint { instance } => result(endpoints.observe(&instance).await),
             Call::Traffic => result(Ok(endpoints.traffic())),
+            Call::Workload(call) => self.call_workloads(call).await,
+        }
+    }
+
+    async fn call_workloads(&self, call: WorkloadCall) -> Response<Body> {
+        let Some(supervisor) = &self.supervisor else { return result::<()>(Err(Error::NoWorkloads)) };
+        let workloads = supervisor.workloads();
+        match call {
+            WorkloadCall::Ensure(spec) => result(workloads.ensure(&spec).await),
+            WorkloadCall::Observe(id) => result(workloads.observe(&id).await),
+            WorkloadCall::Stop(id) => result(workloads.stop(&id).await),
+            WorkloadCall::Remove(id) => result(workloads.remove(&id).await),
         }
     }
 
@@ -242,13 +256,18 @@ impl Agent {
 
     /// A line for each instance of which a process ends. It ends where one was missed: then the control plane observes all.
     fn changes(&self) -> Response<Body> {
-        let lines = stream::unfold([self.members.changes(), self.endpoints.changes()], |mut changes| async {
-            let line = match timeout(BEAT, cetcd_runtime::next_change(&mut changes)).await {
-                Ok(Ok(instance)) => format!("{instance}\n"),
-                Err(_) => "\n".to_owned(),
-                Ok(Err(RecvError::Lagged(_) | RecvError::Closed)) => return None,
+        let workloads = self.supervisor.as_ref().map(|supervisor| supervisor.workloads().changes());
+        let receivers = ([self.members.changes(), self.endpoints.changes()], workloads);
+        let lines = stream::unfold(receivers, |(mut changes, mut workloads)| async move {
+            let line = tokio::select! {
+                next = timeout(BEAT, cetcd_runtime::next_change(&mut changes)) => match next {
+                    Ok(Ok(instance)) => format!("{instance}\n"),
+                    Err(_) => "\n".to_owned(),
+                    Ok(Err(RecvError::Lagged(_) | RecvError::Closed)) => return None,
+                },
+                Some(()) = async { workloads.as_mut()?.changed().await.ok() } => format!("{WORKLOAD_EXITED}\n"),
             };
-            Some((Ok(Frame::data(Bytes::from(line))), changes))
+            Some((Ok(Frame::data(Bytes::from(line))), (changes, workloads)))
         });
         Response::new(StreamBody::new(lines).boxed())
     }

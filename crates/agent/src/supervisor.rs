@@ -1,6 +1,16 @@
-//! Keeps the member of a pod running while no control plane does: after a crash of etcd, and after a restart of the node.
+//! Keeps the processes of a pod running while the control plane is down, after a crash or a restart of the node.
+//!
+//! | Process | Resumed from |
+//! |---|---|
+//! | The member | `intent.json` |
+//! | Each workload | `workloads.json` |
+//! | The endpoint | Its route files, by the runtime itself |
 //!
 //! It only ever restarts a member on its own data. Founding, joining and forcing are done once, when a leader asks.
+
+#[cfg(test)]
+mod set_tests;
+mod workloads;
 
 use std::{
     io::{self, Write},
@@ -16,7 +26,7 @@ use cetcd_core::{
     plan::back_off,
 };
 use cetcd_host::files::write_atomically;
-use cetcd_runtime::{Error, Members, Stop};
+use cetcd_runtime::{Error, Members, Stop, Workloads};
 use jiff::Timestamp;
 use tokio::{
     sync::{Mutex, MutexGuard},
@@ -24,9 +34,10 @@ use tokio::{
 };
 use tracing::warn;
 
+use self::workloads::SupervisedWorkloads;
 use crate::{fence::record, protocol::Call};
 
-/// Between two observations of a member that does not end.
+/// The interval between checks while no process exits.
 const EVERY: Duration = Duration::from_secs(1);
 /// Lines of etcd's log that are passed on at each.
 const LINES: usize = 500;
@@ -34,24 +45,36 @@ const LINES: usize = 500;
 /// The member that is meant to run, if any.
 type Intent = Option<MemberSpec>;
 
-/// Restarts the one member of an agent.
+/// Restarts the member and the workloads of a pod.
 pub struct Supervisor {
     members: Arc<dyn Members>,
     file: PathBuf,
     intent: Mutex<Intent>,
+    workloads: SupervisedWorkloads,
 }
 
 impl Supervisor {
-    /// Reads from `dir`, on the member's volume, whether it is meant to run.
-    pub fn open(members: Arc<dyn Members>, dir: &Path) -> Arc<Self> {
+    /// Reads from `dir`, on the pod's volume, which processes should be running.
+    pub fn open(members: Arc<dyn Members>, workloads: Arc<dyn Workloads>, dir: &Path) -> Arc<Self> {
         let file = dir.join("intent.json");
         let intent = crate::read_json(&file)
             .inspect_err(|error| warn!("{error}; the member stays down until the control plane starts it"));
-        Arc::new(Self { members, intent: Mutex::new(intent.ok().flatten()), file })
+        let workloads = SupervisedWorkloads::open(workloads, dir);
+        Arc::new(Self { members, intent: Mutex::new(intent.ok().flatten()), file, workloads })
     }
 
-    /// Restarts the member whenever it ends, and copies its log to standard output. Never returns.
+    /// Restarts the member and the workloads whenever they exit. Never returns.
     pub async fn run(&self) {
+        tokio::join!(self.run_member(), self.workloads.run());
+    }
+
+    /// Returns the pod's workloads. A workload that is started through them is supervised.
+    pub fn workloads(&self) -> &dyn Workloads {
+        &self.workloads
+    }
+
+    /// Restarts the member whenever it exits, and copies its log to standard output.
+    async fn run_member(&self) {
         let (mut ended, mut from, mut said) = (self.members.changes(), None, None);
         loop {
             let failure = self.attend(&mut from).await.err().map(|error| error.to_string());
@@ -68,11 +91,8 @@ impl Supervisor {
         let intent = self.intent.lock().await;
         let Some(spec) = intent.as_ref() else { return Ok(()) };
         let seen = self.members.observe(&spec.instance).await?.members;
-        let is_due = seen.iter().any(|member| match member.process {
-            Process::Exited { at, quick_exits } => is_over(at, back_off(quick_exits), Timestamp::now()),
-            process => process == Process::Absent,
-        });
-        let started = if is_due { self.members.ensure(spec).await } else { Ok(()) };
+        let must_start = seen.iter().any(|member| is_due(member.process));
+        let started = if must_start { self.members.ensure(spec).await } else { Ok(()) };
         let page = self.members.log(&spec.instance, spec.ordinal, LogRange { from: *from, lines: LINES }).await?;
         *from = Some(page.next);
         // `cetcd logs` reads the file, where `kubectl logs` gets nothing.
@@ -85,10 +105,15 @@ impl Supervisor {
         self.intent.lock().await.is_some()
     }
 
-    /// Ends the member, since its pod ends. The next pod starts it again.
+    /// Stops the member and the workloads, because the pod is terminating. The next pod starts them again.
     pub async fn shut_down(&self) -> Result<(), Error> {
-        let Some(spec) = self.intent.lock().await.take() else { return Ok(()) };
-        self.members.stop(&spec.instance, spec.ordinal, Stop::Gracefully).await
+        let member = self.intent.lock().await.take();
+        let stopped = match member {
+            Some(spec) => self.members.stop(&spec.instance, spec.ordinal, Stop::Gracefully).await,
+            None => Ok(()),
+        };
+        // The member stops first, so that the workloads cannot use up its share of the pod's grace period.
+        stopped.and(self.workloads.shut_down().await)
     }
 
     /// Records what a call means for the member. Nothing is restarted for as long as the answer is held.
@@ -104,6 +129,14 @@ impl Supervisor {
         })
         .await;
         Some(intent)
+    }
+}
+
+/// Whether a process that should be running has to be started now.
+fn is_due(process: Process) -> bool {
+    match process {
+        Process::Exited { at, quick_exits } => is_over(at, back_off(quick_exits), Timestamp::now()),
+        process => process == Process::Absent,
     }
 }
 
@@ -128,7 +161,7 @@ mod tests {
 
     use super::*;
 
-    fn spec(start: Start) -> MemberSpec {
+    pub(super) fn spec(start: Start) -> MemberSpec {
         MemberSpec {
             instance: InstanceId::parse("etcd-abcd1234").unwrap(),
             ordinal: 0,

@@ -15,7 +15,10 @@ use cetcd_etcd::{
     versions::{self, Versions},
 };
 use cetcd_host::files::private_dir;
-use cetcd_runtime_process::{self as process, AddressMode, ProcessEndpoints, ProcessMembers};
+use cetcd_prometheus::Programs;
+use cetcd_runtime_process::{
+    self as process, AddressMode, ProcessEndpoints, ProcessMembers, ProcessWorkloads, WorkloadOptions,
+};
 
 use crate::{
     launcher::HostSoftware,
@@ -39,6 +42,15 @@ async fn open(options: process::Options, software: Arc<HostSoftware>, certificat
     })
 }
 
+/// Opens the workloads of a pod. Its image has neither Prometheus nor Grafana, so only cetcd's own programs can run.
+async fn pod_workloads(root: &Path) -> Result<Arc<ProcessWorkloads>> {
+    let members = process::members_dir(root);
+    let members = members.to_str().context("the path of the data directory must be valid UTF-8")?;
+    let proxy = options::own_command(&["metrics-proxy", "--members", members])?;
+    let programs = Arc::new(Programs { prometheus: None, grafana: None, proxy });
+    Ok(ProcessWorkloads::open(WorkloadOptions::new(root.join("workloads"), programs)).await?)
+}
+
 /// Runs the members and the endpoint of the data directory until `stop`. They go on.
 pub async fn of_host(
     settings: &Settings,
@@ -55,7 +67,8 @@ pub async fn of_host(
     cetcd_agent::serve(agent, listener, stop).await.context("the agent failed")
 }
 
-/// Runs what the control plane asks of this pod, with the etcd of its image, until `stop`. Its member ends with it.
+/// Runs what the control plane asks of this pod, with the etcd of its image, until `stop`. Its member and its
+/// workloads stop with it.
 pub async fn of_pod(dir: &Path, port: u16, certificates: PathBuf, stop: impl Future<Output = ()>) -> Result<()> {
     // A pod that was deleted by force may still run on the same volume.
     let _members = state::claim_members(dir)?;
@@ -65,8 +78,9 @@ pub async fn of_pod(dir: &Path, port: u16, certificates: PathBuf, stop: impl Fut
     let usual = process::Options::new(dir.join("runtime"), Networks::default());
     let options = process::Options { enforces_limits: false, addresses: AddressMode::Block(1), ..usual };
     let agent = open(options, software, certificates).await?;
+    let workloads = pod_workloads(&agent.state_dir).await?;
     let (supervisor, endpoints) =
-        (Supervisor::open(Arc::clone(&agent.members), &agent.state_dir), Arc::clone(&agent.endpoints));
+        (Supervisor::open(Arc::clone(&agent.members), workloads, &agent.state_dir), Arc::clone(&agent.endpoints));
     let listener = cetcd_endpoint::listen((Ipv6Addr::UNSPECIFIED, port).into())
         .or_else(|_| cetcd_endpoint::listen((Ipv4Addr::UNSPECIFIED, port).into()));
     let listener = listener.with_context(|| format!("cannot listen on port {port}"))?;
