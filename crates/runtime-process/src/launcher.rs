@@ -11,7 +11,8 @@ use cetcd_core::{
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
 };
-use cetcd_runtime::{NewData, PlainSnapshot};
+
+use cetcd_runtime::{CommandLine, NewData, PlainSnapshot};
 
 /// Why a [`Launcher`] cannot start a member or make its data.
 #[derive(Debug, thiserror::Error)]
@@ -70,13 +71,4 @@ pub struct MemberToMake {
     pub new: NewData,
     /// Its data directory.
     pub data: PathBuf,
-}
-
-/// A binary and its arguments.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct CommandLine {
-    /// The binary.
-    pub program: PathBuf,
-    /// Its arguments.
-    pub arguments: Vec<String>,
 }
