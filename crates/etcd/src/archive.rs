@@ -4,16 +4,12 @@ use std::{
     fs::{self, File},
     io::{self, Read, Seek, Write},
     path::{Component, Path},
-    sync::Arc,
     time::Duration,
 };
 
+use cetcd_http::{Bytes, Options, Request, Trust, blocking::Client, require_success};
 use flate2::read::GzDecoder;
 use sha2::{Digest, Sha256};
-use ureq::{
-    Agent,
-    tls::{RootCerts, TlsConfig, TlsProvider},
-};
 
 use crate::catalogue::Sum;
 
@@ -29,40 +25,36 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(30);
 /// For all of it: at 50 KiB a second, a release takes seven minutes.
 const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(15 * 60);
 
-/// Writes what `url` has to `file` and says what it hashes to. Blocks for up to 15 minutes.
-pub fn download(url: &str, file: &mut File) -> Result<Sum, String> {
-    let mut response = agent().get(url).call().map_err(|error| error.to_string())?;
-    let mut body = response.body_mut().with_config().limit(MAX_ARCHIVE_BYTES).reader();
-    let mut hasher = Sha256::new();
-    let mut buffer = vec![0; 64 * 1024];
-    loop {
-        let read = body.read(&mut buffer).map_err(|error| error.to_string())?;
-        if read == 0 {
-            return Ok(hasher.finalize().into());
-        }
-        hasher.update(&buffer[..read]);
-        file.write_all(&buffer[..read]).map_err(|error| format!("cannot be written: {error}"))?;
-    }
+/// Why a download failed.
+#[derive(Debug, thiserror::Error)]
+pub enum DownloadError {
+    #[error(transparent)]
+    Http(#[from] cetcd_http::Error),
+    #[error("cannot be written: {0}")]
+    Write(#[from] io::Error),
 }
 
-fn agent() -> Agent {
-    // The machine's own roots, so that a mirror with a certificate of the house can be used. Ones that cannot
-    // be read are left out: a server that needs them is then refused.
-    let roots = rustls_native_certs::load_native_certs().certs;
-    let roots: Vec<_> = roots.iter().map(|der| ureq::tls::Certificate::from_der(der).to_owned()).collect();
-    let tls = TlsConfig::builder()
-        .provider(TlsProvider::Rustls)
-        .root_certs(RootCerts::Specific(Arc::new(roots)))
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .build();
-    Agent::config_builder()
-        .timeout_connect(Some(CONNECT_TIMEOUT))
-        .timeout_recv_response(Some(ANSWER_TIMEOUT))
-        .timeout_global(Some(DOWNLOAD_TIMEOUT))
-        .user_agent(concat!("cetcd/", env!("CARGO_PKG_VERSION")))
-        .tls_config(tls)
-        .build()
-        .into()
+/// Downloads `url` to `file` and returns its SHA-256. Blocks for up to 15 minutes.
+pub fn download(url: &str, file: &mut File) -> Result<Sum, DownloadError> {
+    let client = Client::new(Options {
+        // The machine's CAs, so that a mirror with a private CA works.
+        trust: Trust::system(),
+        proxy_from_env: true,
+        follow_redirects: true,
+        connect_timeout: Some(CONNECT_TIMEOUT),
+        response_timeout: Some(CONNECT_TIMEOUT + ANSWER_TIMEOUT),
+        total_timeout: Some(DOWNLOAD_TIMEOUT),
+        max_body_bytes: Some(MAX_ARCHIVE_BYTES),
+        keep_alive: None,
+    });
+    let request = Request::get(url).body(Bytes::new()).map_err(cetcd_http::Error::from)?;
+    let mut hasher = Sha256::new();
+    for chunk in require_success(client.send(request)?)?.into_body() {
+        let chunk = chunk?;
+        hasher.update(&chunk);
+        file.write_all(&chunk)?;
+    }
+    Ok(hasher.finalize().into())
 }
 
 /// Takes the binaries out of the archive in `file` (.tar.gz) and puts them into `folder`, executable, with

@@ -181,7 +181,9 @@ impl Options {
                 folder: self.folder(version),
             });
         };
-        let url = catalogue::archive_url(template, version);
+        let source = catalogue::archive_url(template, version);
+        // A mirror's URL may contain credentials.
+        let url = cetcd_http::redact(&source);
         let bad = |reason| Error::BadArchive { version: version.clone(), url: url.clone(), reason };
 
         let place = &self.versions_dir;
@@ -192,10 +194,10 @@ impl Options {
         let mut file = tempfile::tempfile_in(work.path()).map_err(Error::io(in_place()))?;
 
         tracing::info!(%version, %url, "downloading etcd");
-        let found = archive::download(&url, &mut file).map_err(|reason| Error::Download {
+        let found = archive::download(&source, &mut file).map_err(|error| Error::Download {
             version: version.clone(),
             url: url.clone(),
-            reason,
+            reason: error.to_string(),
             folder: self.folder(version),
         })?;
         if found != expected {

@@ -142,6 +142,16 @@ async fn a_download_that_breaks_off_can_be_tried_again() {
 }
 
 #[tokio::test]
+async fn download_errors_omit_the_mirror_credentials() {
+    let folder = tempfile::tempdir().unwrap();
+    let (url, downloads) = serve(Vec::new(), 1);
+    let url = url.replace("://", "://user:secret@") + "?token=secret";
+    let error = versions(folder.path(), &url, [0; 32]).install(&version()).await.unwrap_err();
+    assert_eq!(downloads.load(Ordering::SeqCst), 1);
+    assert!(matches!(error, Error::Download { .. }) && !error.to_string().contains("secret"), "{error}");
+}
+
+#[tokio::test]
 async fn an_archive_that_was_cut_short_is_refused() {
     let body = release();
     let (folder, error) = failure(body[..body.len() / 2].to_vec()).await;

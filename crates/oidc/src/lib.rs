@@ -14,6 +14,7 @@ use std::{
     time::Duration,
 };
 
+use cetcd_http::{Bytes, Options, Request, Trust, blocking, header, require_success};
 use jiff::{SignedDuration, Timestamp};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header, errors::ErrorKind, jwk::JwkSet};
 use secrecy::{ExposeSecret, SecretString};
@@ -270,37 +271,30 @@ pub fn is_private(url: &str) -> bool {
     name == "localhost" || name.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
 }
 
-/// A client that trusts the certificates that this machine trusts.
-fn agent() -> ureq::Agent {
-    use ureq::tls::{Certificate, RootCerts, TlsConfig, TlsProvider};
-    let found = rustls_native_certs::load_native_certs().certs;
-    let roots: Vec<_> = found.iter().map(|der| Certificate::from_der(der).to_owned()).collect();
-    let tls = TlsConfig::builder()
-        .provider(TlsProvider::Rustls)
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()))
-        .root_certs(RootCerts::Specific(Arc::new(roots)))
-        .build();
-    let config = ureq::Agent::config_builder().timeout_global(Some(LIMIT)).max_redirects(0).tls_config(tls).build();
-    ureq::Agent::new_with_config(config)
+/// Asks over HTTPS and follows no redirects. Most services have no provider, so the machine's CAs are read on first use.
+fn https() -> Ask {
+    let client = LazyLock::new(|| {
+        blocking::Client::new(Options {
+            trust: Trust::system(),
+            proxy_from_env: true,
+            total_timeout: Some(LIMIT),
+            max_body_bytes: Some(MOST),
+            ..Options::default()
+        })
+    });
+    Box::new(move |question| {
+        let response = request(question).and_then(|request| client.fetch(request)).and_then(require_success);
+        response.map(|response| response.into_body().into()).map_err(|error| error.to_string())
+    })
 }
 
-/// Asks by https. Most services have no provider, so the machine's CAs are read only with the first question.
-fn https() -> Ask {
-    let agent = LazyLock::new(agent);
-    Box::new(move |Question { url, form, client }| {
-        let answer = match form {
-            None => agent.get(url).call(),
-            Some(form) => {
-                let mut request = agent.post(url);
-                if let Some((id, secret)) = client {
-                    request = request.header("Authorization", login::basic(id, secret.expose_secret()));
-                }
-                request.send_form(form.iter().copied())
-            }
-        };
-        let mut answer = answer.map_err(|error| error.to_string())?;
-        answer.body_mut().with_config().limit(MOST).read_to_vec().map_err(|error| error.to_string())
-    })
+fn request(Question { url, form, client }: Question<'_>) -> cetcd_http::Result<Request<Bytes>> {
+    let Some(form) = form else { return Ok(Request::get(url).body(Bytes::new())?) };
+    let mut request = Request::post(url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
+    if let Some((id, secret)) = client {
+        request = request.header(header::AUTHORIZATION, login::basic(id, secret.expose_secret()));
+    }
+    Ok(request.body(login::encode_form(form).into())?)
 }
 
 #[cfg(test)]

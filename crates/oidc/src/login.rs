@@ -4,7 +4,7 @@ use std::sync::PoisonError;
 
 use base64::{Engine, prelude::BASE64_STANDARD};
 use jiff::Timestamp;
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use secrecy::SecretString;
 use serde::Deserialize;
 
@@ -46,6 +46,15 @@ struct Door {
 pub(crate) fn basic(id: &str, secret: &str) -> String {
     let [id, secret] = [id, secret].map(|half| utf8_percent_encode(half, NON_ALPHANUMERIC).to_string());
     format!("Basic {}", BASE64_STANDARD.encode(format!("{id}:{secret}")))
+}
+
+/// Encodes fields as `application/x-www-form-urlencoded`.
+pub(crate) fn encode_form(fields: &[(&str, &str)]) -> String {
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
+    let encode = |(name, value): &(&str, &str)| {
+        format!("{}={}", utf8_percent_encode(name, ESCAPED), utf8_percent_encode(value, ESCAPED))
+    };
+    fields.iter().map(encode).collect::<Vec<_>>().join("&")
 }
 
 impl Providers {

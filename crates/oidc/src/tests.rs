@@ -156,3 +156,15 @@ fn a_code_is_exchanged_at_the_provider_as_its_client() {
 fn an_id_and_a_secret_are_one_header_whatever_is_in_them() {
     assert_eq!(login::basic("a:b", "c d"), "Basic YSUzQWI6YyUyMGQ=");
 }
+
+#[test]
+fn token_request_is_a_form_with_basic_authentication() {
+    let secret = SecretString::from("secret");
+    let form = [("grant_type", "authorization_code"), ("code", "a&b=c+d é")];
+    let question = Question { url: "https://idp.example/token", form: Some(&form), client: Some(("id", &secret)) };
+    let request = crate::request(question).unwrap();
+    assert_eq!(request.method(), "POST");
+    assert_eq!(request.headers()["content-type"], "application/x-www-form-urlencoded");
+    assert_eq!(request.headers()["authorization"], "Basic aWQ6c2VjcmV0");
+    assert_eq!(request.body(), "grant_type=authorization_code&code=a%26b%3Dc%2Bd%20%C3%A9");
+}

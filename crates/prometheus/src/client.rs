@@ -1,14 +1,11 @@
 //! Asking a Prometheus.
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, time::Duration};
 
 use base64::{Engine, engine::general_purpose::STANDARD};
 use cetcd_core::InstanceId;
+use cetcd_http::{Bytes, Method, Options, Request, Trust, blocking, header};
 use serde_json::Value;
-use ureq::{
-    Agent,
-    tls::{RootCerts, TlsConfig, TlsProvider},
-};
 
 use crate::{Error, Result, Target};
 
@@ -21,7 +18,7 @@ const MOST_BYTES: u64 = 16 << 20;
 /// Asks one Prometheus. Calls block.
 #[derive(Clone)]
 pub struct Client {
-    agent: Agent,
+    http: blocking::Client,
     url: String,
     authorization: Option<String>,
 }
@@ -31,7 +28,15 @@ impl Client {
     pub fn new(url: &str, user: Option<(&str, &str)>) -> Self {
         let basic = |(user, password)| format!("Basic {}", STANDARD.encode(format!("{user}:{password}")));
         let url = url.trim_end_matches('/').to_owned();
-        Self { agent: agent(url.starts_with("https:")), authorization: user.map(basic), url }
+        let http = blocking::Client::new(Options {
+            trust: if url.starts_with("https:") { Trust::system() } else { Trust::default() },
+            follow_redirects: true,
+            total_timeout: Some(TIMEOUT),
+            max_body_bytes: Some(MOST_BYTES),
+            keep_alive: Some(TIMEOUT),
+            ..Options::default()
+        });
+        Self { http, authorization: user.map(basic), url }
     }
 
     /// Whether it is ready to answer; else why not.
@@ -41,14 +46,7 @@ impl Client {
 
     /// Tells it to read its configuration anew, which it does only where it was started so.
     pub fn reload(&self) -> Result<()> {
-        let url = format!("{}/-/reload", self.url);
-        let mut request = self.agent.post(&url);
-        if let Some(authorization) = &self.authorization {
-            request = request.header("authorization", authorization);
-        }
-        let failed = |reason: String| Error::NoAnswer { url: url.clone(), reason };
-        let answer = request.send_empty().map_err(|error| failed(error.to_string()))?;
-        if answer.status().is_success() { Ok(()) } else { Err(failed(format!("HTTP {}", answer.status()))) }
+        self.send(Method::POST, "/-/reload").map(drop)
     }
 
     /// The members that it reads, by instance.
@@ -57,31 +55,27 @@ impl Client {
     }
 
     fn get(&self, path: &str) -> Result<String> {
-        let url = format!("{}{path}", self.url);
-        let failed = |reason: String| Error::NoAnswer { url: url.clone(), reason };
-        let mut request = self.agent.get(&url);
-        if let Some(authorization) = &self.authorization {
-            request = request.header("authorization", authorization);
-        }
-        let mut answer = request.call().map_err(|error| failed(error.to_string()))?;
-        let text = answer.body_mut().with_config().limit(MOST_BYTES).read_to_string();
-        let text = text.map_err(|error| failed(error.to_string()))?;
-        if answer.status().is_success() { Ok(text) } else { Err(failed(format!("HTTP {}", answer.status()))) }
+        self.send(Method::GET, path)
     }
-}
 
-fn agent(tls: bool) -> Agent {
-    let config = Agent::config_builder().http_status_as_error(false).proxy(None).timeout_global(Some(TIMEOUT));
-    if !tls {
-        return config.build().into();
+    fn send(&self, method: Method, path: &str) -> Result<String> {
+        let url = format!("{}{path}", self.url);
+        let failed = |reason: String| Error::NoAnswer { url: cetcd_http::redact(&url), reason };
+        let mut request = Request::builder().method(&method).uri(&url);
+        if method == Method::POST {
+            // Some reverse proxies refuse a POST without a length.
+            request = request.header(header::CONTENT_LENGTH, 0);
+        }
+        if let Some(authorization) = &self.authorization {
+            request = request.header(header::AUTHORIZATION, authorization);
+        }
+        let request = request.body(Bytes::new()).map_err(|error| failed(error.to_string()))?;
+        let answer = self.http.fetch(request).map_err(|error| failed(error.to_string()))?;
+        if !answer.status().is_success() {
+            return Err(failed(format!("HTTP {}", answer.status())));
+        }
+        Ok(String::from_utf8_lossy(answer.body()).into_owned())
     }
-    let roots = rustls_native_certs::load_native_certs().certs;
-    let roots: Vec<_> = roots.iter().map(|der| ureq::tls::Certificate::from_der(der).to_owned()).collect();
-    let tls = TlsConfig::builder()
-        .provider(TlsProvider::Rustls)
-        .root_certs(RootCerts::Specific(Arc::new(roots)))
-        .unversioned_rustls_crypto_provider(Arc::new(rustls::crypto::ring::default_provider()));
-    config.tls_config(tls.build()).build().into()
 }
 
 /// What an answer says of targets that are members of ours. What is not understood is left out.

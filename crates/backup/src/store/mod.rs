@@ -4,9 +4,7 @@ mod classify;
 mod http;
 mod local;
 mod probe;
-mod proxy;
 mod remote;
-mod trust;
 mod uploads;
 
 use std::{fmt, sync::Arc};

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use async_trait::async_trait;
+use cetcd_http::{Options, Trust, blocking::Client, require_success};
 use opentelemetry::trace::TracerProvider;
 use opentelemetry_http::{Bytes, HttpClient, HttpError, Request, Response};
 use opentelemetry_otlp::{SpanExporter, WithExportConfig, WithHttpConfig};
@@ -19,6 +20,8 @@ use crate::settings::Log;
 
 /// How long the collector may take for one batch.
 const TIMEOUT: Duration = Duration::from_secs(3);
+const KEEP_ALIVE: Duration = Duration::from_secs(15);
+const MAX_RESPONSE_BYTES: u64 = 1 << 20;
 
 /// Posts what still waits when it is dropped.
 pub struct Exporter(SdkTracerProvider);
@@ -32,8 +35,16 @@ impl Exporter {
         }
         let form = "`log.traces_url` must be a URL such as http://127.0.0.1:4318/v1/traces";
         ensure!(url.starts_with("http://") || url.starts_with("https://"), form);
-        let config = ureq::Agent::config_builder().timeout_global(Some(TIMEOUT));
-        let exporter = SpanExporter::builder().with_http().with_http_client(Poster(config.build().into()));
+        let client = Client::new(Options {
+            trust: Trust::system(),
+            proxy_from_env: true,
+            follow_redirects: true,
+            total_timeout: Some(TIMEOUT),
+            max_body_bytes: Some(MAX_RESPONSE_BYTES),
+            keep_alive: Some(KEEP_ALIVE),
+            ..Options::default()
+        });
+        let exporter = SpanExporter::builder().with_http().with_http_client(Poster(client));
         let share = Sampler::TraceIdRatioBased(f64::from(log.traces_percent) / 100.0);
         let provider = SdkTracerProvider::builder()
             .with_batch_exporter(exporter.with_endpoint(url).build().context(form)?)
@@ -59,12 +70,12 @@ impl Drop for Exporter {
 
 /// It blocks the exporter's own thread.
 #[derive(Debug)]
-struct Poster(ureq::Agent);
+struct Poster(Client);
 
 #[async_trait]
 impl HttpClient for Poster {
     async fn send_bytes(&self, request: Request<Bytes>) -> Result<Response<Bytes>, HttpError> {
-        let answer = self.0.run(request.map(Vec::from));
+        let answer = self.0.fetch(request).and_then(require_success);
         Ok(answer.inspect_err(|error| tracing::warn!(%error, "cannot send traces"))?.map(|_| Bytes::new()))
     }
 }

@@ -1,7 +1,6 @@
-//! Through which proxy a bucket's service is reached, where `HTTPS_PROXY`, `HTTP_PROXY` and `NO_PROXY` name one.
+//! Connecting through an HTTP or HTTPS proxy.
 
 use std::{
-    error::Error,
     io::{self, IoSlice},
     pin::Pin,
     sync::Arc,
@@ -10,9 +9,10 @@ use std::{
 
 use futures::{FutureExt, future::BoxFuture};
 use http::{HeaderValue, Uri, uri::Scheme};
+use hyper_rustls::{HttpsConnector, MaybeHttpsStream};
 use hyper_util::{
     client::{
-        legacy::connect::{Connected, Connection, HttpConnector, proxy::Tunnel},
+        legacy::connect::{Connected, Connection, proxy::Tunnel},
         proxy::matcher::{Intercept, Matcher},
     },
     rt::TokioIo,
@@ -23,18 +23,24 @@ use tokio::{
 };
 use tower::Service;
 
-type Failure = Box<dyn Error + Send + Sync>;
+use crate::{
+    connect::{Failure, Tcp},
+    error::reason,
+};
 
-/// Connects directly, or through a proxy. One that is asked for a service with TLS opens a tunnel to it; many open none to
-/// any other port than 443, so that plain HTTP is forwarded by them.
+type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
+
+/// Connects directly or through a proxy. HTTPS uses a tunnel. Plain HTTP is forwarded, because many proxies open
+/// tunnels only to port 443.
 #[derive(Clone)]
-pub(super) struct Proxied<R> {
-    pub tcp: HttpConnector<R>,
+pub(crate) struct Proxied {
+    pub tcp: Tcp,
+    pub to_proxy: HttpsConnector<Tcp>,
     pub rules: Arc<Matcher>,
 }
 
-/// What a proxy that forwards the request wants to know of its sender.
-pub(super) fn login(rules: &Matcher, to: &Uri) -> Option<HeaderValue> {
+/// Returns the `Proxy-Authorization` header for a request that a proxy forwards.
+pub(crate) fn login(rules: &Matcher, to: &Uri) -> Option<HeaderValue> {
     rules.intercept(to).filter(|_| is_plain(to))?.basic_auth().cloned()
 }
 
@@ -42,12 +48,7 @@ fn is_plain(to: &Uri) -> bool {
     to.scheme() == Some(&Scheme::HTTP)
 }
 
-impl<R> Service<Uri> for Proxied<R>
-where
-    HttpConnector<R>: Service<Uri, Response = TokioIo<TcpStream>> + Clone + Send + 'static,
-    <HttpConnector<R> as Service<Uri>>::Error: Into<Failure> + Error + Send + Sync + 'static,
-    <HttpConnector<R> as Service<Uri>>::Future: Send + 'static,
-{
+impl Service<Uri> for Proxied {
     type Response = TokioIo<Wire>;
     type Error = Failure;
     type Future = BoxFuture<'static, Result<Self::Response, Failure>>;
@@ -57,18 +58,19 @@ where
     }
 
     fn call(&mut self, to: Uri) -> Self::Future {
-        let (mut tcp, proxy) = (self.tcp.clone(), self.rules.intercept(&to));
+        let (mut tcp, mut to_proxy, proxy) = (self.tcp.clone(), self.to_proxy.clone(), self.rules.intercept(&to));
         async move {
-            let Some(proxy) = proxy else { return Ok(Wire::new(tcp.call(to).await?, false)) };
-            let failed = |error: Failure| -> Failure { format!("through the proxy {}: {error}", proxy.uri()).into() };
-            if proxy.uri().scheme() != Some(&Scheme::HTTP) {
-                return Err(failed("only http:// proxies are supported".into()));
+            let Some(proxy) = proxy else { return Ok(Wire::new(Stream::Http(tcp.call(to).await?), false)) };
+            let failed = |error: Failure| -> Failure {
+                format!("through the proxy {}: {}", proxy.uri(), reason(&*error)).into()
+            };
+            if !matches!(proxy.uri().scheme_str(), Some("http" | "https")) {
+                return Err(failed("only http:// and https:// proxies are supported".into()));
             }
             if is_plain(&to) {
-                let reached = tcp.call(proxy.uri().clone()).await.map_err(|error| failed(error.into()))?;
-                return Ok(Wire::new(reached, true));
+                return Ok(Wire::new(to_proxy.call(proxy.uri().clone()).await.map_err(failed)?, true));
             }
-            let reached = tunnel(&proxy, tcp).call(to).await.map_err(|error| failed(error.into()))?;
+            let reached = tunnel(&proxy, to_proxy).call(to).await.map_err(|error| failed(error.into()))?;
             Ok(Wire::new(reached, false))
         }
         .boxed()
@@ -83,41 +85,41 @@ fn tunnel<C>(proxy: &Intercept, tcp: C) -> Tunnel<C> {
     }
 }
 
-/// A connection that knows whether a proxy at its end forwards requests: it needs the whole URL.
-pub(super) struct Wire {
-    tcp: TcpStream,
+/// A connection that records whether it leads to a forwarding proxy, which needs the whole URL in each request.
+pub(crate) struct Wire {
+    stream: TokioIo<Stream>,
     forwards: bool,
 }
 
 impl Wire {
-    fn new(tcp: TokioIo<TcpStream>, forwards: bool) -> TokioIo<Self> {
-        TokioIo::new(Self { tcp: tcp.into_inner(), forwards })
+    fn new(stream: Stream, forwards: bool) -> TokioIo<Self> {
+        TokioIo::new(Self { stream: TokioIo::new(stream), forwards })
     }
 }
 
 impl Connection for Wire {
     fn connected(&self) -> Connected {
-        self.tcp.connected().proxy(self.forwards)
+        self.stream.inner().connected().proxy(self.forwards)
     }
 }
 
 impl AsyncRead for Wire {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.tcp).poll_read(context, into)
+        Pin::new(&mut self.stream).poll_read(context, into)
     }
 }
 
 impl AsyncWrite for Wire {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.tcp).poll_write(context, bytes)
+        Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.tcp).poll_flush(context)
+        Pin::new(&mut self.stream).poll_flush(context)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.tcp).poll_shutdown(context)
+        Pin::new(&mut self.stream).poll_shutdown(context)
     }
 
     fn poll_write_vectored(
@@ -125,47 +127,40 @@ impl AsyncWrite for Wire {
         context: &mut Context<'_>,
         all: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.tcp).poll_write_vectored(context, all)
+        Pin::new(&mut self.stream).poll_write_vectored(context, all)
     }
 
     fn is_write_vectored(&self) -> bool {
-        self.tcp.is_write_vectored()
+        self.stream.is_write_vectored()
     }
 }
 
 #[cfg(test)]
 mod tests {
     use bytes::Bytes;
-    use http::{Request, header::PROXY_AUTHORIZATION};
-    use http_body_util::Empty;
-    use hyper_util::{client::legacy::Client, rt::TokioExecutor};
+    use http::Request;
     use tokio::{
         io::{AsyncBufReadExt, AsyncWriteExt, BufReader},
         net::TcpListener,
     };
 
     use super::*;
+    use crate::{Client, Options};
 
-    /// What a proxy is asked by a request to `to`, line by line; it refuses everything.
+    /// Returns the lines that a proxy receives for a request to `to`. The proxy refuses the request.
     async fn asked(to: &'static str) -> Vec<String> {
         let proxy = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = format!("http://user:secret@{}", proxy.local_addr().unwrap());
-        let rules = Arc::new(Matcher::builder().all(address).no("direct.example").build());
-        let mut tcp = HttpConnector::new();
-        tcp.enforce_http(false);
-        let client = Client::builder(TokioExecutor::new()).build(Proxied { tcp, rules: Arc::clone(&rules) });
-        let mut request = Request::get(to);
-        if let Some(login) = login(&rules, &to.parse().unwrap()) {
-            request = request.header(PROXY_AUTHORIZATION, login);
-        }
-        let request = tokio::spawn(client.request(request.body(Empty::<Bytes>::new()).unwrap()));
+        let client = Client::with_proxies(Options::default(), Matcher::builder().all(address).build());
+        let request = tokio::spawn(async move { client.fetch(Request::get(to).body(Bytes::new()).unwrap()).await });
         let mut lines = BufReader::new(proxy.accept().await.unwrap().0).lines();
         let mut all = Vec::new();
         while let Some(line) = lines.next_line().await.unwrap().filter(|line| !line.is_empty()) {
             all.push(line);
         }
         lines.get_mut().write_all(b"HTTP/1.1 403 Forbidden\r\ncontent-length: 0\r\n\r\n").await.unwrap();
-        request.await.unwrap().ok();
+        let outcome = format!("{:?}", request.await.unwrap());
+        assert!(!outcome.contains("secret"), "{outcome}");
         all
     }
 
@@ -190,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_not_asked_learns_nothing() {
+    fn proxy_credentials_are_not_sent_to_servers() {
         let rules = Matcher::builder().all("http://user:secret@127.0.0.1:1").no("direct.example").build();
         assert_eq!(login(&rules, &Uri::from_static("http://direct.example/")), None);
         assert_eq!(login(&rules, &Uri::from_static("https://storage.example/")), None);

@@ -1,0 +1,70 @@
+//! A client for synchronous code.
+//!
+//! Requests run on one background thread, which starts with the first request and is shared by the whole process. That
+//! thread notices when a server closes an idle connection. It also lets a caller block inside another executor, as the
+//! trace exporter does.
+
+use std::sync::{Mutex, PoisonError, mpsc};
+
+use bytes::Bytes;
+use http::{Request, Response};
+use tokio::runtime::{Builder, Handle, Runtime};
+
+use crate::{Error, Options, Result};
+
+/// The blocking form of [`crate::Client`].
+#[derive(Debug, Clone)]
+pub struct Client(crate::Client);
+
+impl Client {
+    /// Creates a client. The proxy variables are read here, once.
+    pub fn new(options: Options) -> Self {
+        Self(crate::Client::new(options))
+    }
+
+    /// Sends a request and returns once the response headers have arrived, whatever the status.
+    pub fn send(&self, request: Request<Bytes>) -> Result<Response<Body>> {
+        let client = self.0.clone();
+        Ok(run(async move { client.send(request).await })?.map(|body| Body(Some(body))))
+    }
+
+    /// Sends a request and reads the whole response, whatever the status.
+    pub fn fetch(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
+        let client = self.0.clone();
+        run(async move { client.fetch(request).await })
+    }
+}
+
+/// Iterates over the chunks of a response body. The iteration ends after the first error.
+#[derive(Debug)]
+pub struct Body(Option<crate::Body>);
+
+impl Iterator for Body {
+    type Item = Result<Bytes>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        let mut body = self.0.take()?;
+        let next = run(async move { Ok(body.chunk().await?.map(|chunk| (chunk, body))) }).transpose()?;
+        Some(next.map(|(chunk, rest)| {
+            self.0 = Some(rest);
+            chunk
+        }))
+    }
+}
+
+fn run<T: Send + 'static>(work: impl Future<Output = Result<T>> + Send + 'static) -> Result<T> {
+    let (sender, receiver) = mpsc::channel();
+    runtime()?.spawn(async move { sender.send(work.await).ok() });
+    receiver.recv().unwrap_or_else(|_| Err(Error::Other("the HTTP client crashed".to_owned())))
+}
+
+fn runtime() -> Result<Handle> {
+    static RUNTIME: Mutex<Option<Runtime>> = Mutex::new(None);
+    let mut runtime = RUNTIME.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some(runtime) = &*runtime {
+        return Ok(runtime.handle().clone());
+    }
+    let started = Builder::new_multi_thread().worker_threads(1).thread_name("http").enable_all().build();
+    let started = started.map_err(|error| Error::Other(format!("cannot start the HTTP client: {error}")))?;
+    Ok(runtime.insert(started).handle().clone())
+}
