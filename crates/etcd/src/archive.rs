@@ -39,7 +39,7 @@ pub fn download(url: &str, file: &mut File) -> Result<Sum, DownloadError> {
     let client = Client::new(Options {
         // The machine's CAs, so that a mirror with a private CA works.
         trust: Trust::system(),
-        proxy_from_env: true,
+        proxies: cetcd_http::Proxies::FirstSet,
         follow_redirects: true,
         connect_timeout: Some(CONNECT_TIMEOUT),
         response_timeout: Some(CONNECT_TIMEOUT + ANSWER_TIMEOUT),

@@ -11,7 +11,7 @@ use hyper_util::{
     rt::{TokioExecutor, TokioTimer},
 };
 
-use crate::{Body, Error, Result, Trust, body::Deadline, connect::Connector, proxy, redirect, url};
+use crate::{Body, Error, Proxies, Result, Trust, body::Deadline, connect::Connector, proxy, redirect, url};
 
 const USER_AGENT: &str = concat!("cetcd/", env!("CARGO_PKG_VERSION"));
 
@@ -21,8 +21,8 @@ const USER_AGENT: &str = concat!("cetcd/", env!("CARGO_PKG_VERSION"));
 pub struct Options {
     /// The certificates that authenticate servers.
     pub trust: Trust,
-    /// Whether to follow `HTTPS_PROXY`, `HTTP_PROXY`, `ALL_PROXY` and `NO_PROXY`, or their lowercase forms.
-    pub proxy_from_env: bool,
+    /// How a proxy is chosen.
+    pub proxies: Proxies,
     /// Whether to follow up to ten redirects. Otherwise a redirect is returned like any other response.
     pub follow_redirects: bool,
     /// Limits the time to connect, including DNS, the proxy's tunnel and the TLS handshake.
@@ -51,7 +51,7 @@ struct Shared {
 impl Client {
     /// Creates a client. The proxy variables are read here, once.
     pub fn new(options: Options) -> Self {
-        let proxies = if options.proxy_from_env { Matcher::from_env() } else { Matcher::builder().build() };
+        let proxies = options.proxies.rules(|name| std::env::var(name).ok());
         Self::with_proxies(options, proxies)
     }
 

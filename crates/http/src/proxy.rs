@@ -30,6 +30,35 @@ use crate::{
 
 type Stream = MaybeHttpsStream<TokioIo<TcpStream>>;
 
+/// How a client chooses its proxy from the environment. `NO_PROXY` and the lowercase names always apply.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum Proxies {
+    /// Connect directly.
+    #[default]
+    None,
+    /// `HTTPS_PROXY` or `HTTP_PROXY` by the URL's scheme, otherwise `ALL_PROXY`. S3 clients usually do this.
+    ByScheme,
+    /// The first of `ALL_PROXY`, `HTTPS_PROXY` and `HTTP_PROXY` that is set, for every URL.
+    FirstSet,
+}
+
+impl Proxies {
+    pub(crate) fn rules(self, variable: impl Fn(&str) -> Option<String>) -> Matcher {
+        let read = |name: &str| {
+            let non_empty = |name: &str| variable(name).filter(|value| !value.is_empty());
+            non_empty(name).or_else(|| non_empty(&name.to_lowercase()))
+        };
+        match self {
+            Self::None => Matcher::builder().build(),
+            Self::ByScheme => Matcher::from_env(),
+            Self::FirstSet => {
+                let proxy = ["ALL_PROXY", "HTTPS_PROXY", "HTTP_PROXY"].into_iter().find_map(read);
+                Matcher::builder().all(proxy.unwrap_or_default()).no(read("NO_PROXY").unwrap_or_default()).build()
+            }
+        }
+    }
+}
+
 /// Connects directly or through a proxy. HTTPS uses a tunnel. Plain HTTP is forwarded, because many proxies open
 /// tunnels only to port 443.
 #[derive(Clone)]
@@ -189,5 +218,17 @@ mod tests {
         let rules = Matcher::builder().all("http://user:secret@127.0.0.1:1").no("direct.example").build();
         assert_eq!(login(&rules, &Uri::from_static("http://direct.example/")), None);
         assert_eq!(login(&rules, &Uri::from_static("https://storage.example/")), None);
+    }
+
+    #[test]
+    fn http_proxy_alone_covers_https_downloads() {
+        let rules = Proxies::FirstSet.rules(|name| match name {
+            "http_proxy" => Some("http://proxy.example:3128".to_owned()),
+            "NO_PROXY" => Some("inside.example".to_owned()),
+            _ => None,
+        });
+        let through = |url| rules.intercept(&Uri::from_static(url)).map(|proxy| proxy.uri().to_string());
+        assert_eq!(through("https://mirror.example/etcd").as_deref(), Some("http://proxy.example:3128/"));
+        assert_eq!(through("https://inside.example/etcd"), None);
     }
 }

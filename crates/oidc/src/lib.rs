@@ -276,7 +276,7 @@ fn https() -> Ask {
     let client = LazyLock::new(|| {
         blocking::Client::new(Options {
             trust: Trust::system(),
-            proxy_from_env: true,
+            proxies: cetcd_http::Proxies::FirstSet,
             total_timeout: Some(LIMIT),
             max_body_bytes: Some(MOST),
             ..Options::default()

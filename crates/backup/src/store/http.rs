@@ -21,7 +21,7 @@ impl Transport {
     pub fn new(bucket: &Bucket) -> io::Result<Self> {
         Ok(Self(Client::new(Options {
             trust: trust(bucket)?,
-            proxy_from_env: true,
+            proxies: cetcd_http::Proxies::ByScheme,
             connect_timeout: Some(CONNECT_TIMEOUT),
             keep_alive: Some(KEEP_ALIVE),
             ..Options::default()

@@ -37,7 +37,7 @@ impl Exporter {
         ensure!(url.starts_with("http://") || url.starts_with("https://"), form);
         let client = Client::new(Options {
             trust: Trust::system(),
-            proxy_from_env: true,
+            proxies: cetcd_http::Proxies::FirstSet,
             follow_redirects: true,
             total_timeout: Some(TIMEOUT),
             max_body_bytes: Some(MAX_RESPONSE_BYTES),
