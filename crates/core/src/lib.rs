@@ -7,6 +7,7 @@
 pub mod action;
 pub mod activity;
 pub mod advisory;
+pub mod backoff;
 pub mod backup;
 pub mod cancel;
 pub mod certificates;
@@ -49,6 +50,7 @@ pub mod usage;
 pub mod version;
 pub mod window;
 
+pub use backoff::Backoff;
 pub use clock::Clock;
 pub use entropy::Entropy;
 pub use event::Event;

@@ -9,7 +9,7 @@ use std::{
 };
 
 use cetcd_core::{
-    Clock, InstanceId,
+    Backoff, Clock, InstanceId,
     internet::PublicRoute,
     observed::{ObservedPublic, Process},
 };
@@ -451,7 +451,7 @@ fn back_off(quick_exits: u32) -> Duration {
     match quick_exits {
         // A first quick end may be a kill: connections wait for it.
         0 | 1 => Duration::ZERO,
-        _ => (Duration::from_millis(50) * 2u32.saturating_pow(quick_exits.min(10))).min(LONGEST_PAUSE),
+        _ => Backoff::new(Duration::from_millis(200), LONGEST_PAUSE).pause(quick_exits - 2),
     }
 }
 

@@ -4,6 +4,7 @@ use std::{
     collections::BTreeMap,
     pin::Pin,
     task::{Context, Poll, Waker},
+    time::Duration,
 };
 
 use cetcd_controller::{
@@ -11,7 +12,7 @@ use cetcd_controller::{
     backups::{BackupController, BackupOutcome},
 };
 use cetcd_core::{
-    InstanceId,
+    Backoff, InstanceId,
     backup::{Snapshot, SnapshotState},
 };
 
@@ -22,6 +23,13 @@ type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 /// The pauses of the real controller, in milliseconds.
 const SHORTEST_PAUSE: i64 = 20;
 const STEADY: i64 = 2000;
+
+/// Returns the pause of a reconciler that has to wait again after a pause of `previous`.
+fn next_pause(previous: i64) -> i64 {
+    let duration = |millis: i64| Duration::from_millis(millis.unsigned_abs());
+    let next = Backoff::new(duration(SHORTEST_PAUSE), duration(STEADY)).after(duration(previous));
+    next.as_millis().try_into().unwrap_or(STEADY)
+}
 
 /// The control plane: a reconciler for each instance of the store, and requests to the API.
 pub struct Schedule {
@@ -328,9 +336,7 @@ impl Schedule {
                     Reconciled::Waiting | Reconciled::WaitingBriefly | Reconciled::Failed => driver.pause,
                 };
                 driver.pause = match outcome {
-                    Reconciled::Waiting | Reconciled::WaitingBriefly | Reconciled::Failed => {
-                        (driver.pause * 2).min(STEADY)
-                    }
+                    Reconciled::Waiting | Reconciled::WaitingBriefly | Reconciled::Failed => next_pause(driver.pause),
                     _ => SHORTEST_PAUSE,
                 };
                 // What was wanted anew while the reconciliation went on is not in it.

@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Outline, Policy, Trouble};
-use crate::{Entropy, EtcdVersion, Instance, InstanceId, Status};
+use crate::{Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status};
 
 /// A snapshot that was asked for, is being taken, or is there. It outlives its instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -183,7 +183,7 @@ pub const MOST_ATTEMPTS: u32 = 5;
 
 /// The pause after a try that failed: 5 s, 10 s, 20 s … up to five minutes.
 pub fn back_off(attempts: u32) -> SignedDuration {
-    SignedDuration::from_secs((5i64 << attempts.saturating_sub(1).min(6)).min(300))
+    Backoff::seconds(5, 300).signed_pause(attempts.saturating_sub(1))
 }
 
 impl Snapshot {
@@ -276,7 +276,7 @@ impl Snapshot {
     /// and is asked again after 5 s, then more and more seldom, up to every few hours.
     pub fn removable_at(&self, now: Timestamp) -> Option<Timestamp> {
         let again = self.refusal.as_ref().filter(|refusal| refusal.at <= now).map(|refusal| {
-            let pause = SignedDuration::from_secs(5i64 << refusal.times.saturating_sub(1).min(12));
+            let pause = Backoff::seconds(5, 20_480).signed_pause(refusal.times.saturating_sub(1));
             refusal.at.saturating_add(pause).unwrap_or(Timestamp::MAX)
         });
         let again = again.filter(|again| *again > now);

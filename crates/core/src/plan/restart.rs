@@ -82,7 +82,7 @@ fn pause_end(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember
 pub fn back_off(quick_exits: u32) -> SignedDuration {
     match quick_exits {
         0 | 1 => SignedDuration::ZERO,
-        n => SignedDuration::from_secs(1i64 << (n - 2).min(6)).min(LONGEST_BACK_OFF),
+        n => crate::Backoff::seconds(1, LONGEST_BACK_OFF.as_secs().unsigned_abs()).signed_pause(n - 2),
     }
 }
 

@@ -9,7 +9,7 @@
 //! was made is found to be bad, the restore begins again: another token, and so another cluster. The
 //! endpoint is opened by the rules for a cluster in use, which follow.
 
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 
 use super::{Fact, Inputs, MemberRecord, Plan, corrupt, creation::prepare, restart, unresponsive};
 use crate::{
@@ -93,7 +93,7 @@ pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
 /// When a restore may make its data again: the first time at once, then after 20 s, 40 s and so on, up to every few hours.
 pub fn next_try(begun: &Restoring) -> Timestamp {
     let Some(again) = &begun.again else { return Timestamp::MIN };
-    let pause = SignedDuration::from_secs(10i64 << again.times.min(10));
+    let pause = crate::Backoff::seconds(10, 10_240).signed_pause(again.times);
     again.last.saturating_add(pause).unwrap_or(Timestamp::MAX)
 }
 

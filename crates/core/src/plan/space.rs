@@ -1,14 +1,14 @@
 //! NOSPACE: compact, defragment member by member, and disarm once there is space again.
 
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration, Timestamp, endpoint};
-use crate::{clock::is_over, status::Relief};
+use crate::{Backoff, clock::is_over, status::Relief};
 
 /// The least time between two compactions, while an owner deletes keys one after the other; and after a try that failed,
 /// doubled with each that follows it.
 const PAUSE: SignedDuration = SignedDuration::from_secs(5);
 
 /// The longest after tries that failed: more than ten minutes.
-const MOST_DOUBLINGS: u32 = 7;
+const LONGEST_PAUSE: SignedDuration = SignedDuration::from_secs(640);
 
 /// A member that is being defragmented does not answer, nor does it take its owner's deletions: it is left in peace for
 /// so many times as long.
@@ -82,7 +82,7 @@ fn is_paused(relief: &Relief, now: Timestamp) -> bool {
 }
 
 fn pause(relief: &Relief) -> SignedDuration {
-    PAUSE.saturating_mul(1 << relief.failures.saturating_sub(1).min(MOST_DOUBLINGS))
+    Backoff::new(PAUSE.unsigned_abs(), LONGEST_PAUSE.unsigned_abs()).signed_pause(relief.failures.saturating_sub(1))
 }
 
 /// Whether what the member holds fills, or nearly, what `record` may hold.

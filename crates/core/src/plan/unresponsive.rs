@@ -16,7 +16,7 @@ pub const LONGEST_TIMEOUT: SignedDuration = SignedDuration::from_secs(3600);
 /// How long a member may run without serving that was started again so many times since it last served: twice as long
 /// each time, since another start did not help.
 pub fn timeout(times: u32) -> SignedDuration {
-    TIMEOUT.checked_mul(1 << times.min(10)).unwrap_or(LONGEST_TIMEOUT).min(LONGEST_TIMEOUT)
+    crate::Backoff::new(TIMEOUT.unsigned_abs(), LONGEST_TIMEOUT.unsigned_abs()).signed_pause(times)
 }
 
 /// How many times as long a member is waited for while none serves: it may be reading a large database, and ending it
