@@ -3,7 +3,8 @@
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use bytes::Bytes;
-use cetcd_core::Clock;
+use cetcd_core::{Backoff, Clock};
+use cetcd_driver::{Driver, Next, OnStop, Task};
 use cetcd_store::{
     Store, Txn,
     records::{self, ALERTS},
@@ -86,8 +87,17 @@ impl Deliveries {
         }
         let mut all = JoinSet::new();
         for (place, webhook) in self.webhooks.into_iter().enumerate() {
-            let (dependencies, posted, cancel) = (self.dependencies.clone(), BTreeMap::new(), cancel.clone());
-            all.spawn(Delivery { dependencies, webhook, place, posted, cancel }.run(self.options.clone()));
+            let (dependencies, posted) = (self.dependencies.clone(), BTreeMap::new());
+            let delivery = Delivery { dependencies, webhook, place, posted, cancel: cancel.clone() };
+            let options = self.options.clone();
+            let delivering = move || Delivering {
+                delivery: delivery.clone(),
+                options: options.clone(),
+                loaded: false,
+                repeat_at: Instant::now(),
+            };
+            let driver = Driver::new("alert delivery", delivering).on_stop(OnStop::FinishWithin(LAST_DELIVERY));
+            all.spawn(driver.run(cancel.clone()));
         }
         all.join_all().await;
     }
@@ -105,7 +115,36 @@ impl Deliveries {
     }
 }
 
+/// The background task of one webhook.
+struct Delivering {
+    delivery: Delivery,
+    options: Options,
+    /// Whether the delivery records were read from the store.
+    loaded: bool,
+    /// When an Alertmanager gets the firing alerts again.
+    repeat_at: Instant,
+}
+
+impl Task for Delivering {
+    async fn step(&mut self) -> Next {
+        let retry = Next::Retry(Backoff::new(self.options.shortest_pause, self.options.longest_pause));
+        if !self.loaded
+            && let Err(error) = self.delivery.load().await
+        {
+            tracing::warn!(%error, "cannot read the webhook delivery records, will retry");
+            return retry;
+        }
+        self.loaded = true;
+        let all_reported = self.delivery.reconcile().await;
+        if self.delivery.webhook.is_alertmanager && Instant::now() >= self.repeat_at && self.delivery.repeat().await {
+            self.repeat_at = Instant::now() + REPEAT_EVERY;
+        }
+        if all_reported { Next::After(self.options.every) } else { retry }
+    }
+}
+
 /// One webhook.
+#[derive(Clone)]
 struct Delivery {
     dependencies: Dependencies,
     webhook: Webhook,
@@ -116,41 +155,6 @@ struct Delivery {
 }
 
 impl Delivery {
-    async fn run(mut self, options: Options) {
-        let cancel = self.cancel.clone();
-        let work = async {
-            let mut pause = options.shortest_pause;
-            let (mut loaded, mut repeat_at) = (false, Instant::now());
-            loop {
-                let outcome = if loaded { Ok(()) } else { self.load().await };
-                loaded |= outcome.is_ok();
-                let all_reported = match outcome {
-                    Ok(()) => self.reconcile().await,
-                    Err(error) => {
-                        tracing::warn!(%error, "cannot read the webhook delivery records, will retry");
-                        false
-                    }
-                };
-                if self.webhook.is_alertmanager && loaded && Instant::now() >= repeat_at && self.repeat().await {
-                    repeat_at = Instant::now() + REPEAT_EVERY;
-                }
-                let rest = if all_reported { options.every } else { pause };
-                pause = if all_reported { options.shortest_pause } else { (pause * 2).min(options.longest_pause) };
-                if cancel.run_until_cancelled(tokio::time::sleep(rest)).await.is_none() {
-                    return;
-                }
-            }
-        };
-        let too_late = async {
-            cancel.cancelled().await;
-            tokio::time::sleep(LAST_DELIVERY).await;
-        };
-        tokio::select! {
-            () = too_late => {}
-            () = work => {}
-        }
-    }
-
     fn prefix(&self) -> String {
         format!("{ALERTS}{}/", self.webhook.key())
     }

@@ -24,7 +24,6 @@ mod observe;
 mod operation;
 mod place;
 pub mod prometheus;
-mod queue;
 mod reading;
 mod reconcile;
 mod record;

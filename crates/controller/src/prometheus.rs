@@ -9,17 +9,14 @@ mod proxy;
 #[cfg(test)]
 mod tests;
 
-use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::Arc,
-    time::Duration,
-};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 
 use cetcd_core::{Clock, Entropy, PrometheusId};
+use cetcd_driver::{Next, OnStop, Queue, Task};
 use cetcd_prometheus::Watchers;
 use cetcd_runtime::Endpoints;
 use cetcd_store::{Store, seal::Sealer, view::View};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 pub use controller::{PrometheusController, PrometheusOutcome};
 
@@ -33,6 +30,9 @@ const WAITING: Duration = Duration::from_millis(500);
 
 /// How long changes are gathered before they are looked at: one of an instance is followed by others.
 const GATHERING: Duration = Duration::from_millis(200);
+
+/// The key of the metrics proxy in the queue. Every other key is the ID of a Prometheus.
+const PROXY: &str = "the metrics proxy";
 
 /// All that a controller of a Prometheus acts through.
 #[derive(Clone)]
@@ -58,26 +58,41 @@ pub struct PrometheusWorld {
 impl PrometheusWorld {
     /// Keeps every Prometheus as it is wanted, until cancelled. They go on afterwards.
     pub async fn run(self, cancel: CancellationToken) {
-        let tracker = TaskTracker::new();
-        let mut loops: BTreeMap<PrometheusId, tokio::task::JoinHandle<()>> = BTreeMap::new();
-        let mut revisions = self.view.subscribe();
-        tracker.spawn(keep(MonitoringController::Proxy, self.clone(), cancel.clone()));
+        let (mut revisions, mut exits) = (self.view.subscribe(), self.watchers.changes());
+        revisions.borrow_and_update();
+        exits.borrow_and_update();
+        let (mut queue, world) = (Queue::default(), self.clone());
+        queue.add(PROXY.to_owned(), move |_| Monitoring {
+            controller: MonitoringController::Proxy,
+            world: world.clone(),
+        });
+        self.add_known(&mut queue);
         loop {
-            revisions.borrow_and_update();
-            loops.retain(|_, running| !running.is_finished());
-            for id in self.known() {
-                loops.entry(id.clone()).or_insert_with(|| {
-                    let controller = MonitoringController::Prometheus(PrometheusController::new(self.clone(), id));
-                    tracker.spawn(keep(controller, self.clone(), cancel.clone()))
-                });
-            }
             tokio::select! {
                 () = cancel.cancelled() => break,
-                moved = revisions.changed() => if moved.is_err() { break },
+                changed = revisions.changed() => {
+                    if changed.is_err() {
+                        break;
+                    }
+                    queue.wake_all_within(GATHERING);
+                    self.add_known(&mut queue);
+                }
+                Ok(()) = exits.changed() => queue.wake_all(),
+                _ = queue.next() => {}
             }
         }
-        tracker.close();
-        tracker.wait().await;
+        queue.stop(OnStop::Cancel).await;
+    }
+
+    /// Adds a controller for each Prometheus that has none.
+    fn add_known(&self, queue: &mut Queue<String, Monitoring>) {
+        for id in self.known() {
+            let world = self.clone();
+            queue.add(id.as_str().to_owned(), move |_| Monitoring {
+                controller: MonitoringController::Prometheus(PrometheusController::new(world.clone(), id.clone())),
+                world: world.clone(),
+            });
+        }
     }
 
     /// Every one of which anything is known: of those that are gone, what was recorded goes too.
@@ -104,36 +119,29 @@ impl MonitoringController {
     fn name(&self) -> &str {
         match self {
             Self::Prometheus(controller) => controller.id().as_str(),
-            Self::Proxy => "the metrics proxy",
+            Self::Proxy => PROXY,
         }
     }
 }
 
-async fn keep(mut controller: MonitoringController, world: PrometheusWorld, cancel: CancellationToken) {
-    let (mut revisions, mut ended) = (world.view.subscribe(), world.watchers.changes());
-    loop {
-        revisions.borrow_and_update();
-        ended.borrow_and_update();
-        let outcome = tokio::select! {
-            () = cancel.cancelled() => return,
-            outcome = controller.reconcile(&world) => outcome,
-        };
-        let pause = match outcome {
-            Ok(PrometheusOutcome::Gone) => return,
+/// A controller as a background task.
+struct Monitoring {
+    controller: MonitoringController,
+    world: PrometheusWorld,
+}
+
+impl Task for Monitoring {
+    async fn step(&mut self) -> Next {
+        Next::After(match self.controller.reconcile(&self.world).await {
+            Ok(PrometheusOutcome::Gone) => return Next::Done,
             Ok(PrometheusOutcome::Acted) => Duration::ZERO,
             Ok(PrometheusOutcome::Waiting) => WAITING,
             Ok(PrometheusOutcome::Settled) => STEADY,
             Err(error) if error.is_race() => Duration::ZERO,
             Err(error) => {
-                tracing::warn!(of = controller.name(), %error, "cannot reconcile Prometheus; retrying");
+                tracing::warn!(of = self.controller.name(), %error, "cannot reconcile Prometheus; retrying");
                 WAITING
             }
-        };
-        tokio::select! {
-            () = cancel.cancelled() => return,
-            () = tokio::time::sleep(pause) => {}
-            Ok(()) = ended.changed() => {}
-            Ok(()) = revisions.changed() => tokio::time::sleep(GATHERING).await,
-        }
+        })
     }
 }

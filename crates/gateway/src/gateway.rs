@@ -49,6 +49,12 @@ impl<S> Clone for Gateway<S> {
     }
 }
 
+impl<S> AsRef<S> for Gateway<S> {
+    fn as_ref(&self) -> &S {
+        &self.inner.service
+    }
+}
+
 impl<S> std::fmt::Debug for Gateway<S> {
     fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         formatter.debug_struct("Gateway").field("options", &self.inner.options).finish_non_exhaustive()

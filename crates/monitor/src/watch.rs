@@ -14,6 +14,7 @@ use cetcd_core::{
     reason::Fact,
     status::{MemberRecord, Phase},
 };
+use cetcd_driver::{Driver, Next, Task};
 use cetcd_store::{
     sqlite::Trouble,
     view::{Stale, View},
@@ -139,18 +140,7 @@ impl Monitor {
 
     /// Watches until cancelled.
     pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
-        let mut rounds = tokio::time::interval(self.options.every);
-        rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
-        loop {
-            tokio::select! {
-                () = cancel.cancelled() => return,
-                _ = rounds.tick() => {}
-            }
-            tokio::select! {
-                () = cancel.cancelled() => return,
-                () = self.scrape_all() => {}
-            }
-        }
+        Driver::new("metrics scraping", move || Scraping(Arc::clone(&self))).run(cancel).await;
     }
 
     /// Reads every member once.
@@ -254,6 +244,15 @@ impl Monitor {
 
     fn watched(&self) -> MutexGuard<'_, BTreeMap<InstanceId, Watched>> {
         self.watched.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+struct Scraping(Arc<Monitor>);
+
+impl Task for Scraping {
+    async fn step(&mut self) -> Next {
+        self.0.scrape_all().await;
+        Next::Every(self.0.options.every)
     }
 }
 

@@ -1,11 +1,13 @@
 //! A copy of the audit log elsewhere, for an auditor who must not trust this machine: each record is posted in its order, until it was
 //! taken. What was taken last is remembered by its link, beside the log.
 
-use std::{path::PathBuf, time::Duration};
+use std::{path::PathBuf, sync::Arc, time::Duration};
 
 use anyhow::{Context, Result};
 use bytes::Bytes;
 use cetcd_alert::{Https, Post, Webhook};
+use cetcd_core::Backoff;
+use cetcd_driver::{Driver, Next, OnStop, Task};
 use cetcd_service::{
     AuditOptions,
     audit::{Pending, pending},
@@ -33,24 +35,30 @@ pub struct AuditCopy {
     pub post: Https,
 }
 
+struct Forwarding {
+    copy: Arc<AuditCopy>,
+    /// Whether the last successful step found nothing to forward.
+    is_idle: bool,
+}
+
+impl Task for Forwarding {
+    async fn step(&mut self) -> Next {
+        let copied = self.copy.copy().await;
+        self.is_idle = copied.as_ref().map_or(self.is_idle, |forwarded| !forwarded);
+        let pause = if self.is_idle { EVERY } else { Duration::ZERO };
+        let Err(error) = copied else { return Next::After(pause) };
+        tracing::warn!("cannot forward the audit log; retrying: {error:#}");
+        // The backoff continues from the pause before the first failure.
+        Next::Retry(Backoff::new(Backoff::new(EVERY, LONGEST).after(pause), LONGEST))
+    }
+}
+
 impl AuditCopy {
     /// Copies until `stop`.
     pub async fn run(self, stop: CancellationToken) {
-        let mut pause = EVERY;
-        loop {
-            match self.copy().await {
-                Ok(true) => pause = Duration::ZERO,
-                Ok(false) => pause = EVERY,
-                Err(error) => {
-                    pause = (pause * 2).clamp(EVERY, LONGEST);
-                    tracing::warn!("cannot forward the audit log; retrying: {error:#}");
-                }
-            }
-            tokio::select! {
-                () = stop.cancelled() => return,
-                () = tokio::time::sleep(pause) => {}
-            }
-        }
+        let copy = Arc::new(self);
+        let forwarding = move || Forwarding { copy: Arc::clone(&copy), is_idle: true };
+        Driver::new("audit log forwarding", forwarding).on_stop(OnStop::Finish).run(stop).await;
     }
 
     /// Posts what comes next. Answers whether there was anything.

@@ -2,6 +2,7 @@
 //! encrypted ones in backup storage, together with the audit log.
 
 pub mod fetch;
+mod tasks;
 
 use std::{
     hash::{DefaultHasher, Hash, Hasher},
@@ -40,12 +41,6 @@ const AUDIT_ORIGIN_FILE: &str = "audit.origin";
 
 /// Changes to these records are not worth an upload of their own.
 const MINOR: [&str; 4] = [records::EVENTS, records::ALERTS, usage::USAGE, "auth/used/"];
-/// How long minor changes wait for an upload.
-const MINOR_WITHIN: Duration = Duration::from_secs(600);
-/// The shortest pause between two rounds of work.
-const TICK: Duration = Duration::from_secs(1);
-/// The longest pause after a failure.
-const LONGEST_BACKOFF: Duration = Duration::from_secs(30);
 /// How long the start waits for storage that does not answer.
 const START_WITHIN: Duration = Duration::from_secs(3);
 /// How long the shutdown waits for the last upload.
@@ -129,27 +124,6 @@ impl Copies {
                 Err(_) => {}
             }
         }
-    }
-
-    /// Copies every change of the store. Never returns. The first upload tells earlier hosts that they are superseded.
-    pub async fn follow_store(&self) {
-        *self.uploaded.lock().await = None;
-        // Two loops, so that storage that hangs does not delay the local copy.
-        tokio::join!(
-            repeat("the local backup copy of the store in the data directory could not be updated", 50, || async {
-                let began = Instant::now();
-                self.refresh_local(&mut *self.local.lock().await).await.map(|()| began.elapsed())
-            }),
-            repeat("the store could not be copied to backup storage", 10, || self.upload_store(MINOR_WITHIN)),
-        );
-    }
-
-    /// Copies every new record of the audit log. Never returns.
-    pub async fn follow_audit_log(&self) {
-        repeat("the audit log could not be copied to backup storage", 1, || async {
-            self.upload_audit_log().await.map(|()| TICK)
-        })
-        .await;
     }
 
     /// Makes the last copies of a service that has stopped.
@@ -298,30 +272,4 @@ async fn digests(store: &dyn Store) -> Result<Digests> {
         (&entry.key, entry.mod_revision).hash(if is_minor { &mut minor } else { &mut major });
     }
     Ok(Digests { major: major.finish(), minor: minor.finish() })
-}
-
-/// Runs `work` for ever. After each round it pauses for `share` times the time that `work` reports, which bounds its share of
-/// the CPU. A failure is logged once, when it starts.
-async fn repeat<F: Future<Output = Result<Duration>>>(failure: &str, share: u32, work: impl Fn() -> F) {
-    let (mut backoff, mut logged) = (TICK, None);
-    loop {
-        let pause = match work().await {
-            Ok(spent) => {
-                (backoff, logged) = (TICK, None);
-                TICK + spent * share
-            }
-            Err(error) => {
-                let kind = Some(std::mem::discriminant(&error));
-                match error {
-                    _ if std::mem::replace(&mut logged, kind) == kind => {}
-                    Error::Conflict => {}
-                    Error::Behind(_) | Error::Superseded(_) => tracing::error!("{error}"),
-                    _ => tracing::warn!("{failure}; retrying: {error}"),
-                }
-                backoff = LONGEST_BACKOFF.min(backoff * 2);
-                backoff
-            }
-        };
-        sleep(pause).await;
-    }
 }

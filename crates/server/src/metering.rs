@@ -6,6 +6,7 @@ use cetcd_core::{
     Clock, InstanceId,
     usage::{Amounts, by_day, day},
 };
+use cetcd_driver::{Driver, Next, OnStop, Task};
 use cetcd_store::{
     Store, Txn,
     usage::{self, Holder},
@@ -53,6 +54,15 @@ struct Counted {
     since: Timestamp,
 }
 
+impl Task for Meter {
+    async fn step(&mut self) -> Next {
+        if let Err(error) = self.observe().await {
+            tracing::warn!(%error, "cannot record usage; metering continues");
+        }
+        Next::After(EVERY)
+    }
+}
+
 impl Meter {
     /// A meter whose sums are among the service's metrics, too.
     pub fn new(
@@ -70,17 +80,9 @@ impl Meter {
     }
 
     /// Counts until `stop`. What is not recorded then is counted at the next start.
-    pub async fn run(mut self, stop: CancellationToken) {
-        self.observed_at = (self.clock.now(), Instant::now());
-        loop {
-            if let Err(error) = self.observe().await {
-                tracing::warn!(%error, "cannot record usage; metering continues");
-            }
-            tokio::select! {
-                () = stop.cancelled() => return,
-                () = tokio::time::sleep(EVERY) => {}
-            }
-        }
+    pub async fn run(self, stop: CancellationToken) {
+        let meter = move || Self { observed_at: (self.clock.now(), Instant::now()), ..self.clone() };
+        Driver::new("metering", meter).on_stop(OnStop::Finish).run(stop).await;
     }
 
     async fn observe(&mut self) -> cetcd_store::Result<()> {

@@ -1,5 +1,6 @@
 //! `cetcd serve`: opens what is on disk, puts the parts together, and runs them until told to stop.
 
+pub mod assembly;
 mod election;
 #[cfg(feature = "kubernetes")]
 mod kubernetes;
@@ -19,7 +20,7 @@ use cetcd_agent::Remote;
 use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
 use cetcd_controller::{
     CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, World,
-    backups::{BackupMetrics, Slots, StorageProbe, StoredBackups},
+    backups::{BackupMetrics, Backups, Slots, StorageProbe, StoredBackups},
     prometheus::PrometheusWorld,
 };
 use cetcd_core::{
@@ -35,16 +36,17 @@ use cetcd_monitor::{LiveMembers, Monitor};
 use cetcd_runtime::{Endpoints, Members, Software};
 use cetcd_runtime_process::{self as process, ProcessEndpoints, ProcessMembers};
 use cetcd_service::{
-    Accounts, AuditOptions, Limits, LiveClusters, Queues, RequestStore, Service, StoredTargets, TokioTimer,
+    Accounts, AuditOptions, BackupStorage, Limits, LiveClusters, Queues, RequestStore, Service, StoredTargets,
+    TokioTimer,
 };
 use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
 use prometheus_client::registry::Registry;
 use tokio::sync::{Notify, watch};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use self::leader::Leader;
 pub use self::options::versions;
 use self::options::{endpoint_command, gateway_options, own_command, runtime_options};
+use self::{assembly::Runtime, leader::Leader};
 use crate::{
     advisories,
     audit_copy::AuditCopy,
@@ -56,7 +58,7 @@ use crate::{
     metrics,
     settings::{self, OnExpiry, RecoveryPolicy, Settings},
     state::{self, Backend, DataDir, State},
-    storage::{backups, storage},
+    storage::{ForHandlers, backups, storage},
     supervisor,
     system::{MachineClock, SystemEntropy},
     tls::{self, Presented},
@@ -124,7 +126,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     if let Err(error) = tokio::task::spawn_blocking(move || cleared.clear_work_dir()).await? {
         tracing::warn!(%error, "cannot remove leftover files of restores from the data directory");
     }
-    let world = world(&base, Arc::clone(&backups), &mut registry).await?;
+    let world = world(&base, None, Arc::clone(&backups) as _, &mut registry).await?;
     #[cfg(feature = "kubernetes")]
     let (world, resources) = kubernetes::open(&base, world, &stop).await?;
     let endpoints = Arc::clone(&world.endpoints);
@@ -145,7 +147,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
     let probe = storage_probe(&base, &backups);
-    let service = service(&base, (members, live), backups, &monitor, &accounts)?;
+    let service = service(&base, (members, live), Arc::new(ForHandlers(backups)), &monitor, &accounts)?;
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -202,12 +204,10 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
             store: store.clone(),
             copies: Arc::clone(&copies),
         };
-        let store = store.clone();
-        background.spawn(stop.clone().run_until_cancelled_owned(async move { store.keep_checking().await }));
+        background.spawn(store.clone().keep_checking(stop.clone()));
         background.spawn(election.run(leader, stop.clone()));
     } else {
-        let copies = Arc::clone(&copies);
-        background.spawn(stop.clone().run_until_cancelled_owned(async move { copies.follow_store().await }));
+        background.spawn(Arc::clone(&copies).follow_store(stop.clone()));
         let stop = stop.clone();
         background.spawn(async move { leader.lead(&stop).await });
     }
@@ -237,8 +237,9 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         let checked = if is_checked { None } else { stop.run_until_cancelled(copies.check_until_known()).await };
         checked.transpose().inspect_err(|_| stop.cancel())
     };
-    let copy_audit_log = stop.run_until_cancelled(copies.follow_audit_log());
-    let (served, (), checked, _) = tokio::join!(gateway.run(listener, tls, stop.clone()), ready, check, copy_audit_log);
+    let copy_audit_log = Arc::clone(&copies).follow_audit_log(stop.clone());
+    let (served, (), checked, ()) =
+        tokio::join!(gateway.run(listener, tls, stop.clone()), ready, check, copy_audit_log);
     served?;
     stop.cancel();
     background.close();
@@ -293,8 +294,13 @@ async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Ba
     Ok((base, follow_view))
 }
 
-/// What the controller acts on.
-async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry) -> Result<World> {
+/// What the controller acts on. Without a `runtime`, the one that the settings name is opened.
+async fn world(
+    base: &Base,
+    runtime: Option<Runtime>,
+    backups: Arc<dyn Backups>,
+    registry: &mut Registry,
+) -> Result<World> {
     let settings = &base.settings;
     let task_metrics = TaskMetrics::default();
     task_metrics.register(registry);
@@ -305,7 +311,9 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
         None => Arc::new(SoleLeader { incarnation: migrate::incarnation(&base.store).await? }),
     };
     let (members, endpoints, software): (Arc<dyn Members>, Arc<dyn Endpoints>, Arc<dyn Software>) =
-        if let Some((address, certificates)) = settings.runtime.remote()? {
+        if let Some(Runtime { members, endpoints, software }) = runtime {
+            (members, endpoints, software)
+        } else if let Some((address, certificates)) = settings.runtime.remote()? {
             let remote = Remote::host(address, certificates, Arc::clone(&leadership)).context("`runtime.agent`")?;
             (Arc::clone(&remote) as _, Arc::clone(&remote) as _, remote)
         } else {
@@ -369,7 +377,7 @@ fn monitor(base: &Base, members: Arc<dyn LiveMembers>, registry: &mut Registry) 
 fn service(
     base: &Base,
     (members, clusters): (Arc<dyn LiveMembers>, Arc<dyn LiveClusters>),
-    backups: Arc<StoredBackups>,
+    storage: Arc<dyn BackupStorage>,
     monitor: &Arc<Monitor>,
     accounts: &Arc<Accounts>,
 ) -> Result<Service> {
@@ -387,7 +395,7 @@ fn service(
         images: settings.kubernetes.images.keys().rev().cloned().collect(),
         members,
         clusters,
-        storage: Arc::new(crate::storage::ForHandlers(backups)),
+        storage,
         key_access: settings.console.keys,
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),

@@ -10,6 +10,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use cetcd_core::{Clock, certificates::Validity};
+use cetcd_driver::{Driver, Next, OnStop, Task};
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_pki::{Authority, CA_LIFE, LeafRequest, inspect};
 use jiff::Timestamp;
@@ -95,37 +96,60 @@ impl ResolvesServerCert for Presented {
 /// Reads the certificate anew when it is asked to, and every minute, until `stop`. After each change `renewed` is called.
 pub async fn keep_current(
     presented: Option<Arc<Presented>>,
-    renewed: impl Fn() -> Result<()>,
+    renewed: impl Fn() -> Result<()> + Send + Sync + 'static,
     reload: Arc<Notify>,
     stop: CancellationToken,
 ) {
-    let (mut said, mut untold) = (String::new(), false);
-    loop {
-        tokio::select! {
-            () = stop.cancelled() => return,
-            () = reload.notified() => said.clear(),
-            () = tokio::time::sleep(POLL_EVERY) => {}
-        }
-        let Some(presented) = presented.clone() else { continue };
+    let renewed: Renewed = Arc::new(renewed);
+    let renewal = move || Renewal {
+        presented: presented.clone(),
+        renewed: Arc::clone(&renewed),
+        is_unannounced: false,
+        logged: String::new(),
+    };
+    let driver = Driver::new("API certificate renewal", renewal).delayed(POLL_EVERY).woken_by(reload);
+    driver.on_stop(OnStop::Finish).run(stop).await;
+}
+
+type Renewed = Arc<dyn Fn() -> Result<()> + Send + Sync>;
+
+struct Renewal {
+    presented: Option<Arc<Presented>>,
+    renewed: Renewed,
+    /// Whether the certificate has changed since `renewed` last succeeded.
+    is_unannounced: bool,
+    /// The error of the last step, which is not logged again.
+    logged: String,
+}
+
+impl Task for Renewal {
+    async fn step(&mut self) -> Next {
+        let Some(presented) = self.presented.clone() else { return Next::After(POLL_EVERY) };
         let reloaded = tokio::task::spawn_blocking(move || presented.reload()).await;
         let mut trouble = String::new();
         match reloaded.map_err(anyhow::Error::from).flatten() {
-            Ok(is_another) => untold |= is_another,
+            Ok(is_another) => self.is_unannounced |= is_another,
             Err(error) => {
                 trouble =
                     format!("the API keeps its current certificate, because the new one cannot be used: {error:#}");
             }
         }
-        if untold {
-            match renewed() {
-                Ok(()) => untold = false,
+        if self.is_unannounced {
+            match (self.renewed)() {
+                Ok(()) => self.is_unannounced = false,
                 Err(error) => trouble = format!("cannot give the API's new certificate to Prometheus yet: {error:#}"),
             }
         }
-        if !trouble.is_empty() && trouble != said {
+        if !trouble.is_empty() && trouble != self.logged {
             tracing::error!("{trouble}");
         }
-        said = trouble;
+        self.logged = trouble;
+        Next::After(POLL_EVERY)
+    }
+
+    /// An operator who asks for a reload sees its error, even if that was logged before.
+    fn woken(&mut self) {
+        self.logged.clear();
     }
 }
 

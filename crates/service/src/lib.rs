@@ -26,7 +26,7 @@ mod service;
 mod tests;
 mod tickets;
 mod timer;
-mod upkeep;
+pub mod upkeep;
 
 pub use accounts::{Accounts, Credentials, KeyPair, Rights};
 pub use audit::AuditOptions;

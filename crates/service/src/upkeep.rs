@@ -1,4 +1,14 @@
-//! Requests that the service makes by itself, as the root user of an instance's account.
+//! Background tasks that make requests as the root user of an instance's account.
+//!
+//! They are generic over the owner of the [`Service`](crate::Service): the gateway, or a client in the simulation.
 
-pub(crate) mod expiry;
-pub(crate) mod patching;
+mod expiry;
+mod patching;
+
+use std::time::Duration;
+
+pub use expiry::Expiry;
+pub use patching::Patching;
+
+/// The pause before each step of either task.
+pub const EVERY: Duration = Duration::from_secs(15);

@@ -17,7 +17,12 @@ use cetcd_api::{
 };
 use cetcd_controller::World;
 use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
-use cetcd_service::{Access, Context, Handler, Service, accounts::ROOT_ACCOUNT};
+use cetcd_driver::Task;
+use cetcd_service::{
+    Access, Context, Handler, Service,
+    accounts::ROOT_ACCOUNT,
+    upkeep::{Expiry, Patching},
+};
 use futures::future::BoxFuture;
 
 use crate::{
@@ -88,6 +93,12 @@ struct Connection {
     service: Service,
     /// Brings the handlers' view up to date when it is polled.
     follow: Mutex<BoxFuture<'static, ()>>,
+}
+
+impl AsRef<Service> for Client {
+    fn as_ref(&self) -> &Service {
+        &self.0.service
+    }
 }
 
 impl Sim {
@@ -181,11 +192,16 @@ impl Client {
         Ok(spec() != before)
     }
 
-    /// Runs one round of the requests that the service makes by itself.
-    pub async fn upkeep(&self) {
-        let Connection { service, world, .. } = &*self.0;
-        self.following(service.end_expired(world.clock.now())).await;
-        self.following(service.patch(&world.policies, 1, world.clock.now())).await;
+    /// Runs one step of the task that deletes expired instances.
+    pub async fn step_expiry(&self) {
+        let World { clock, leadership, .. } = self.0.world.clone();
+        self.following(Expiry { service: self.clone(), clock, leadership }.step()).await;
+    }
+
+    /// Runs one step of the task that upgrades instances to new patch releases.
+    pub async fn step_patching(&self) {
+        let World { clock, leadership, policies, .. } = self.0.world.clone();
+        self.following(Patching { service: self.clone(), clock, leadership, policies, at_once: 1 }.step()).await;
     }
 
     async fn request(&self, id: &InstanceId, change: &Change) -> Result<(), Error> {

@@ -12,7 +12,7 @@ use crate::{
 };
 
 /// The interval of the real upkeep, in milliseconds.
-const EVERY: i64 = 15_000;
+const EVERY: i64 = cetcd_service::upkeep::EVERY.as_secs().cast_signed() * 1000;
 /// How long everything may take once nothing fails any more.
 const BOUND: i64 = 600_000;
 
@@ -154,7 +154,8 @@ impl Scenario {
             drop(state);
             if now >= self.next_upkeep {
                 self.next_upkeep = now + EVERY;
-                self.schedule.call(|client| async move { client.upkeep().await });
+                self.schedule.call(|client| async move { client.step_expiry().await });
+                self.schedule.call(|client| async move { client.step_patching().await });
             }
             self.schedule.step();
         }

@@ -4,38 +4,33 @@ use std::{
     fmt::Write,
     fs,
     path::{Path, PathBuf},
-    sync::{Arc, Mutex},
+    sync::Arc,
     time::Duration,
 };
 
 use anyhow::{Context, Result, bail};
-use cetcd_controller::{
-    CertificateCache, Controller, Metrics, Options, PkiIssuer, Refreshes, TaskMetrics, World,
-    backups::{BackupMetrics, Slots},
+use cetcd_controller::{Controller, Metrics, Options};
+use cetcd_core::InstanceId;
+use cetcd_gateway::Replica;
+use cetcd_server::{
+    serve::{
+        ADDRESS_FILE,
+        assembly::{ControlPlane, DataPlane, Runtime, assemble},
+    },
+    settings::Settings,
+    state::{Backend, State},
 };
-use cetcd_core::{Entropy, InstanceId, clock::SystemClock, network::Networks, policies::Policies};
-use cetcd_gateway::Gateway;
-use cetcd_monitor::Monitor;
-use cetcd_service::{
-    Accounts, Credentials, Limits, PrometheusCatalogue, Queues, RequestStore, Service, accounts::keys,
-};
-use cetcd_store::{Store, seal::Sealer, state::State, view::View};
+use cetcd_store::{Store, seal::Sealer, view::View};
 use cetcd_store_etcd::EtcdStore;
 use clap::Args;
-use jiff::{SignedDuration, Timestamp};
-use rand::RngCore;
-use secrecy::ExposeSecret;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio_util::{sync::CancellationToken, task::TaskTracker};
+use tokio_util::sync::CancellationToken;
 
 use super::{
     copies,
     etcd::{Etcd, Storage, Versions},
     members::Members,
 };
-
-/// The region of all instances.
-const REGION: &str = "ap-guangzhou";
 
 /// Runs a service with simulated members.
 #[derive(Debug, Args)]
@@ -46,15 +41,6 @@ pub struct Simulated {
     etcd: Option<String>,
 }
 
-/// Draws from the system.
-struct SystemEntropy;
-
-impl Entropy for SystemEntropy {
-    fn fill(&self, bytes: &mut [u8]) {
-        rand::rng().fill_bytes(bytes);
-    }
-}
-
 /// Runs the service until its standard input ends.
 pub fn run(simulated: &Simulated) -> Result<()> {
     tokio::runtime::Builder::new_multi_thread().enable_all().build()?.block_on(serve(simulated))
@@ -62,102 +48,62 @@ pub fn run(simulated: &Simulated) -> Result<()> {
 
 async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
     fs::create_dir_all(dir)?;
-    let mut state = State::open(dir).await?;
-    let store: Arc<dyn Store> = match shared {
-        Some(etcd) => Arc::new(
-            EtcdStore::open(&cetcd_store_etcd::Options { endpoints: vec![etcd.clone()], ..Default::default() }).await?,
-        ),
-        None => Arc::new(state.store.clone()),
-    };
-    let stop = CancellationToken::new();
-    keys::ensure_root(store.as_ref(), &SystemEntropy, &state.sealer, Timestamp::now()).await?;
-    let accounts = Accounts::open(Arc::clone(&store), state.sealer.clone(), stop.clone()).await?;
-    state.first_start_is_done()?;
-    let (view, follow) = View::follow(Arc::clone(&store)).await?;
-    let members = Members::new(Arc::clone(&view), copies::kept(dir)?);
-    let etcd = Etcd::new(Arc::clone(&members), metrics_text());
-    let clock = Arc::new(SystemClock);
-    let world = World {
-        store: Arc::clone(&store),
-        sealer: state.sealer.clone(),
-        members: Arc::clone(&members) as _,
-        endpoints: Arc::clone(&members) as _,
-        software: Arc::clone(&members) as _,
-        orchestrator: None,
-        objects: None,
-        leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
-        admin: Arc::clone(&etcd) as _,
-        issuer: Arc::new(PkiIssuer::default()),
-        certificates: CertificateCache::default(),
-        clock: Arc::clone(&clock) as _,
-        entropy: Arc::new(SystemEntropy),
-        backups: Arc::new(Storage),
-        slots: Arc::new(Slots::default()),
-        backup_metrics: BackupMetrics::default(),
-        task_metrics: TaskMetrics::default(),
-        refreshes: Refreshes::new(1),
-        networks: Arc::new(Networks::default()),
-        policies: Policies { quarantine_retention: SignedDuration::from_hours(24), ..Policies::default() },
-        confirms_loss: true,
-    };
-    let monitor = Monitor::new(
-        Arc::clone(&view),
-        Arc::clone(&etcd) as _,
-        Arc::clone(&clock) as _,
-        cetcd_monitor::Options::default(),
-    );
-    let service = Service {
-        accounts: Arc::clone(&accounts),
-        store: RequestStore::new(Arc::clone(&store)),
-        view: Arc::clone(&view),
-        logins: Arc::new(cetcd_oidc::Providers::new(std::collections::BTreeMap::default(), "")),
-        sealer: state.sealer.clone(),
-        entropy: Arc::new(SystemEntropy),
-        networks: Arc::new(Networks::default()),
-        regions: vec![REGION.to_owned()],
-        versions: Arc::new(Versions),
-        images: Vec::new(),
-        members: Arc::clone(&etcd) as _,
-        clusters: Arc::clone(&etcd) as _,
-        storage: Arc::new(Storage),
-        key_access: cetcd_service::KeyAccess::Off,
-        audit: None,
-        alertmanager: None,
-        monitor: Arc::clone(&monitor),
-        tickets: Arc::default(),
-        timer: Arc::new(cetcd_service::TokioTimer),
-        limits: Limits { instances_per_region: usize::MAX, public_ports: 0 },
-        charging: cetcd_service::Charging::default(),
-        overlap_seconds: 3600,
-        prometheus: PrometheusCatalogue::default(),
-        queues: Queues::default(),
-    };
-    let credentials = credentials(store.as_ref(), &accounts).await?;
-    let options = cetcd_gateway::Options { requests_per_second: 0, ..cetcd_gateway::Options::default() };
-    let gateway = Gateway::new(options, service, Arc::clone(&accounts) as _, Arc::new(Mutex::default()))?;
+    let mut state = State::from(cetcd_store::state::State::open(dir).await?);
+    if let Some(etcd) = shared {
+        // Only the records move to etcd. The master key stays in the directory, and there is no election.
+        let options = cetcd_store_etcd::Options { endpoints: vec![etcd.clone()], ..Default::default() };
+        state.store = Arc::new(EtcdStore::open(&options).await?);
+    }
+    let mut settings = Settings::default();
+    settings.data_dir.clone_from(dir);
+    settings.limits.requests_per_second = 0;
+    settings.limits.instances_per_region = usize::MAX;
+    let (stop, kept, mut members) = (CancellationToken::new(), copies::kept(dir)?, None);
+    let simulate = |view: &Arc<View>| data_plane(members.insert(Members::new(Arc::clone(view), kept)));
+    let ControlPlane { mut world, monitor, gateway } = assemble(settings, &state, &stop, simulate).await?;
+    let members = members.context("the members were not created")?;
+    if let Backend::Embedded(embedded) = &mut state.backend {
+        embedded.first_start_is_done()?;
+    }
+    // The figures must not depend on the time of day.
+    world.policies.window = None;
+    let (view, accounts) = (Arc::clone(&gateway.service().view), Arc::clone(&gateway.service().accounts));
     if shared.is_some() {
-        gateway.replicate(cetcd_gateway::Replica::new(Arc::clone(&store), Arc::clone(&view), accounts));
+        gateway.replicate(Replica::new(Arc::clone(&state.store), Arc::clone(&view), accounts));
     }
     let listener = cetcd_endpoint::listen(([127, 0, 0, 1], 0).into())?;
-    fs::write(dir.join("credentials.env"), credentials)?;
-    fs::write(dir.join("api.url"), format!("http://{}", listener.local_addr()?))?;
-    let background = TaskTracker::new();
-    background.spawn(follow);
-    background.spawn(monitor.run(stop.clone()));
+    fs::write(dir.join(ADDRESS_FILE), format!("http://{}", listener.local_addr()?))?;
+    tokio::spawn(monitor.run(stop.clone()));
     let (observed, first) = tokio::sync::oneshot::channel();
-    let controller = Controller::new(world, Arc::clone(&view), Metrics::default(), Options::default());
-    background.spawn(controller.run(stop.clone(), observed));
+    tokio::spawn(Controller::new(world, view, Metrics::default(), Options::default()).run(stop.clone(), observed));
     let ready = async {
         // As `cetcd serve` is: once every instance was observed.
         let _ = first.await;
         gateway.set_ready(true);
-        obey(dir, store.as_ref(), &state.sealer, &members).await?;
+        obey(dir, state.store.as_ref(), &state.sealer, &members).await?;
         stop.cancel();
         anyhow::Ok(())
     };
     let (served, obeyed) = tokio::join!(gateway.run(listener, None, stop.clone()), ready);
     served?;
     obeyed
+}
+
+fn data_plane(members: &Arc<Members>) -> DataPlane {
+    let etcd = Etcd::new(Arc::clone(members), metrics_text());
+    DataPlane {
+        runtime: Runtime {
+            members: Arc::clone(members) as _,
+            endpoints: Arc::clone(members) as _,
+            software: Arc::clone(members) as _,
+        },
+        admin: Arc::clone(&etcd) as _,
+        members: Arc::clone(&etcd) as _,
+        clusters: etcd,
+        backups: Arc::new(Storage),
+        storage: Arc::new(Storage),
+        versions: Arc::new(Versions),
+    }
 }
 
 /// Does what standard input says, a line each, until it ends.
@@ -181,13 +127,6 @@ async fn obey(dir: &Path, store: &dyn Store, sealer: &Sealer, members: &Members)
         }
     }
     Ok(())
-}
-
-async fn credentials(store: &dyn Store, accounts: &Accounts) -> Result<String> {
-    let keys = keys::list_keys(store).await?;
-    let pair = keys.first().and_then(|key| accounts.find(&key.secret_id)).context("there is no key pair")?;
-    let (id, key) = (&pair.secret_id, pair.secret_key.expose_secret());
-    Ok(format!("TENCENTCLOUD_SECRET_ID={id}\nTENCENTCLOUD_SECRET_KEY={key}\nTENCENTCLOUD_REGION={REGION}\n"))
 }
 
 /// As much text as a member of 3.5 exposes, with the families that the monitor reads.

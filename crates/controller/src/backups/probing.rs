@@ -6,13 +6,14 @@ use cetcd_core::{
     Clock,
     backup::{StorageFailure, StorageHealth, buckets_in_use},
 };
+use cetcd_driver::{Driver, Next, Task};
 use cetcd_store::{
     Store, Txn,
     records::{self, BACKUP_STORAGE},
     view::View,
 };
 use futures::StreamExt;
-use tokio::sync::oneshot;
+use tokio_util::sync::CancellationToken;
 
 use super::StoredBackups;
 
@@ -35,24 +36,37 @@ pub struct StorageProbe {
     pub clock: Arc<dyn Clock>,
 }
 
-impl StorageProbe {
-    /// Runs until dropped. `probed` is sent once the first result is visible.
-    pub async fn run(self, probed: oneshot::Sender<()>) {
-        let (mut probed, mut working) = (Some(probed), BTreeSet::new());
-        for tick in 0.. {
-            if self.backups.take_suspicion() || tick % TICKS_BETWEEN_PROBES == 0 {
-                working.clear();
-            }
-            self.probe(&mut working).await;
-            if let Some(probed) = probed.take() {
-                // The receiver may have timed out.
-                let _ = probed.send(());
-                if let Err(error) = self.backups.forget_unused_locations().await {
-                    tracing::warn!(%error, "cannot remove unused locations from the list of backup storage locations");
-                }
-            }
-            tokio::time::sleep(TICK).await;
+struct Probing {
+    probe: StorageProbe,
+    /// The position within a cycle of [`TICKS_BETWEEN_PROBES`].
+    tick: u32,
+    working: BTreeSet<Option<String>>,
+    probed: CancellationToken,
+}
+
+impl Task for Probing {
+    async fn step(&mut self) -> Next {
+        if self.probe.backups.take_suspicion() || self.tick == 0 {
+            self.working.clear();
         }
+        self.tick = (self.tick + 1) % TICKS_BETWEEN_PROBES;
+        self.probe.probe(&mut self.working).await;
+        if !self.probed.is_cancelled() {
+            self.probed.cancel();
+            if let Err(error) = self.probe.backups.forget_unused_locations().await {
+                tracing::warn!(%error, "cannot remove unused locations from the list of backup storage locations");
+            }
+        }
+        Next::After(TICK)
+    }
+}
+
+impl StorageProbe {
+    /// Runs until `stop`. Cancels `probed` once the first result is visible.
+    pub async fn run(self, probed: CancellationToken, stop: CancellationToken) {
+        let probing =
+            move || Probing { probe: self.clone(), tick: 0, working: BTreeSet::new(), probed: probed.clone() };
+        Driver::new("storage probe", probing).run(stop).await;
     }
 
     /// Probes the buckets in use that are not known to be `working`.

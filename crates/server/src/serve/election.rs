@@ -67,13 +67,11 @@ impl Election {
                 Ok(Some(epoch)) => {
                     tracing::info!(%epoch, "this control plane is now the leader");
                     let end = stop.child_token();
-                    let upkeep = async {
-                        tokio::join!(self.copies.follow_store(), self.store.keep_compacting(self.candidate.as_ref()))
-                    };
                     tokio::join!(
                         leader.lead(&end),
                         end.run_until_cancelled(self.renew(&end)),
-                        end.run_until_cancelled(upkeep)
+                        Arc::clone(&self.copies).follow_store(end.clone()),
+                        self.store.keep_compacting(Arc::clone(&self.candidate) as _, end.clone()),
                     );
                     tracing::info!(%epoch, "this control plane is no longer the leader");
                     // Where that fails, the lease ends by itself.

@@ -4,9 +4,16 @@ use std::{sync::Arc, time::Duration};
 
 use cetcd_alert::Deliveries;
 use cetcd_controller::{Controller, Metrics, World, backups::StorageProbe, prometheus::PrometheusWorld};
+use cetcd_driver::{Driver, Next, Task};
 use cetcd_gateway::Gateway;
-use cetcd_service::Service;
-use cetcd_store::{Store, view::View};
+use cetcd_service::{
+    Service,
+    upkeep::{self, Expiry, Patching},
+};
+use cetcd_store::{
+    Store,
+    view::{Backlog, View},
+};
 use tokio::{sync::oneshot, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
@@ -18,7 +25,6 @@ const FIRST_OBSERVATION: Duration = Duration::from_secs(10);
 const BACKLOG_EVERY: Duration = Duration::from_millis(250);
 /// How long the first storage probe is waited for, so that wrong credentials show in the first status.
 const FIRST_PROBE: Duration = Duration::from_secs(2);
-const UPKEEP_EVERY: Duration = Duration::from_secs(15);
 
 /// What each term begins with.
 pub(super) struct Leader {
@@ -47,10 +53,11 @@ impl Leader {
         work.spawn(controller.run(end.clone(), observed));
         if self.world.leadership.is_elected() {
             let (view, store) = (Arc::clone(&self.gateway.service().view), Arc::clone(&self.world.store));
-            work.spawn(end.clone().run_until_cancelled_owned(publish_backlog(view, store)));
+            let publishing = PublishingBacklog { view, store, published: None };
+            work.spawn(Driver::new("backlog publishing", move || publishing.clone()).run(end.clone()));
         }
-        let (probed, first_probe) = oneshot::channel();
-        work.spawn(end.clone().run_until_cancelled_owned(self.probe.clone().run(probed)));
+        let probed = CancellationToken::new();
+        work.spawn(self.probe.clone().run(probed.clone(), end.clone()));
         work.spawn(self.meter.clone().run(end.clone()));
         work.spawn(self.prometheus.clone().run(end.clone()));
         #[cfg(feature = "kubernetes")]
@@ -69,38 +76,46 @@ impl Leader {
                 tokio::time::sleep(Duration::from_millis(10)).await;
             }
         };
+        let first_probe = end.run_until_cancelled(probed.cancelled());
         let _ = tokio::join!(timeout(FIRST_OBSERVATION, all_current), timeout(FIRST_PROBE, first_probe));
         self.observed.cancel();
         // Only now: what was recorded before may be long over.
         let webhooks = self.settings.alerts.receivers();
         work.spawn(Deliveries::new(self.alerts.clone(), webhooks, cetcd_alert::Options::default()).run(end.clone()));
-        end.run_until_cancelled(self.upkeep()).await;
+        self.upkeep(end).await;
         work.close();
         work.wait().await;
     }
 
-    /// Makes the requests that no person makes: it ends instances whose lease has ended, and begins patches.
-    async fn upkeep(&self) {
-        let (service, World { clock, policies, leadership, .. }) = (self.gateway.service(), &self.world);
-        loop {
-            tokio::time::sleep(UPKEEP_EVERY).await;
-            if leadership.epoch().is_some() {
-                service.end_expired(clock.now()).await;
-                service.patch(policies, self.settings.upgrade.concurrency.get().into(), clock.now()).await;
-            }
-        }
+    /// Deletes expired instances and starts patch upgrades until `end`.
+    async fn upkeep(&self, end: &CancellationToken) {
+        let World { clock, policies, leadership, .. } = self.world.clone();
+        let expiry =
+            Expiry { service: self.gateway.clone(), clock: Arc::clone(&clock), leadership: Arc::clone(&leadership) };
+        let at_once = self.settings.upgrade.concurrency.get().into();
+        let patching = Patching { service: self.gateway.clone(), clock, leadership, policies, at_once };
+        tokio::join!(
+            Driver::new("expiry", move || expiry.clone()).delayed(upkeep::EVERY).run(end.clone()),
+            Driver::new("patching", move || patching.clone()).delayed(upkeep::EVERY).run(end.clone()),
+        );
     }
 }
 
 /// Tells the other replicas which instances this leader has not observed lately. Writes only when that changes.
-async fn publish_backlog(view: Arc<View>, store: Arc<dyn Store>) {
-    let mut published = None;
-    loop {
-        let backlog = view.backlog();
-        // The store logs its own failures, and the next round retries.
-        if published.as_ref() != Some(&backlog) && backlog.publish(store.as_ref()).await.is_ok() {
-            published = Some(backlog);
+#[derive(Clone)]
+struct PublishingBacklog {
+    view: Arc<View>,
+    store: Arc<dyn Store>,
+    published: Option<Backlog>,
+}
+
+impl Task for PublishingBacklog {
+    async fn step(&mut self) -> Next {
+        let backlog = self.view.backlog();
+        // The store logs its own failures, and the next step retries.
+        if self.published.as_ref() != Some(&backlog) && backlog.publish(self.store.as_ref()).await.is_ok() {
+            self.published = Some(backlog);
         }
-        tokio::time::sleep(BACKLOG_EVERY).await;
+        Next::After(BACKLOG_EVERY)
     }
 }

@@ -7,28 +7,25 @@
 //! DIR/runtime/host  what the store knows this directory by, where members are processes in it
 //! ```
 
-use std::{fs, io, path::Path, sync::Arc, time::Duration};
+mod tasks;
+
+use std::{fs, io, path::Path, sync::Arc};
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_core::Entropy;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::{
-    Compare, DEFAULT_HISTORY, Error, Selection, Store, Trouble, Txn,
+    Compare, Error, Selection, Store, Trouble, Txn,
     guard::{self, Guarded, Loss},
     migrate,
     seal::{MasterKey, Sealer},
     state::{self, CREDENTIALS_FILE, KEY_FILE, STORE_FILE},
 };
 use cetcd_store_etcd::EtcdStore;
-use tokio::{sync::watch, time::sleep};
+use tokio::sync::watch;
 
 use super::{Backend, State, members};
 use crate::{serve::CREDENTIALS_OWED_FILE, settings, system::SystemEntropy};
-
-/// How often each replica checks that the store is intact and takes changes.
-const CHECK_EVERY: Duration = Duration::from_secs(1);
-/// How often the leader drops old history.
-const COMPACT_EVERY: Duration = Duration::from_secs(600);
 
 const SETTINGS_FILE: &str = "store.json";
 
@@ -189,36 +186,6 @@ impl Shared {
     /// Why the store cannot be used, for as long as that lasts.
     pub fn trouble(&self) -> watch::Receiver<Option<Trouble>> {
         self.trouble.clone()
-    }
-
-    /// Keeps [`trouble`](Self::trouble) current in both directions, also while no request arrives. Never returns.
-    pub async fn keep_checking(&self) {
-        loop {
-            // Both report their result as trouble.
-            if let Some(guard) = &self.guard {
-                let _ = guard.check().await;
-            }
-            let _ = self.etcd.probe().await;
-            sleep(CHECK_EVERY).await;
-        }
-    }
-
-    /// Drops old history, which would fill the quota of etcd. Never returns.
-    pub async fn keep_compacting(&self, store: &dyn Store) {
-        let mut before = 0_u64;
-        loop {
-            let compact = async {
-                let now = store.revision().await?;
-                match std::mem::replace(&mut before, now).checked_sub(DEFAULT_HISTORY) {
-                    Some(old @ 1..) => self.etcd.compact(old).await,
-                    _ => Ok(()),
-                }
-            };
-            if let Err(error) = compact.await {
-                tracing::warn!(%error, "the history of the store could not be compacted");
-            }
-            sleep(COMPACT_EVERY).await;
-        }
     }
 }
 

@@ -1,18 +1,42 @@
 //! The end of instances that let no client in since their lease has ended: a last backup, and after a while the deletion.
 //! Both are requests like any other, made as the account's root user.
 
+use std::sync::Arc;
+
 use cetcd_api::{
     Error,
     actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, DeleteEtcdInstance, DeleteEtcdInstanceRequest},
 };
-use cetcd_core::{Instance, backup::Snapshot, task::TaskKind};
+use cetcd_core::{Clock, Instance, backup::Snapshot, epoch::Leadership, task::TaskKind};
+use cetcd_driver::{Next, Task};
 use jiff::Timestamp;
 
+use super::EVERY;
 use crate::{Handler, Service};
+
+/// Backs up and then deletes instances whose prepaid period has expired.
+#[derive(Clone)]
+pub struct Expiry<S> {
+    /// Handles the requests.
+    pub service: S,
+    /// Provides the time.
+    pub clock: Arc<dyn Clock>,
+    /// A step does nothing unless this control plane leads.
+    pub leadership: Arc<dyn Leadership>,
+}
+
+impl<S: AsRef<Service> + Send + 'static> Task for Expiry<S> {
+    async fn step(&mut self) -> Next {
+        if self.leadership.epoch().is_some() {
+            self.service.as_ref().end_expired(self.clock.now()).await;
+        }
+        Next::After(EVERY)
+    }
+}
 
 impl Service {
     /// Does what is due for each such instance. What fails is tried again at the next call.
-    pub async fn end_expired(&self, now: Timestamp) {
+    pub(crate) async fn end_expired(&self, now: Timestamp) {
         for id in self.view.instance_ids() {
             let since = self.view.status(&id).and_then(|status| status.isolated_since);
             let (Some(since), Some(instance)) = (since, self.view.instance(&id)) else { continue };

@@ -1,17 +1,22 @@
 //! Upgrades to new patches that no person asks for. They are requests like any other, made as the account's root user.
 
+use std::sync::Arc;
+
 use cetcd_api::{
     Error,
     actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, UpgradeEtcdInstance, UpgradeEtcdInstanceRequest},
 };
 use cetcd_core::{
-    Instance,
+    Clock, Instance,
+    epoch::Leadership,
     patching::{self, Patch},
     policies::Policies,
     task::{TaskKind, TaskState},
 };
+use cetcd_driver::{Next, Task};
 use jiff::{SignedDuration, Timestamp};
 
+use super::EVERY;
 use crate::{Handler, Service};
 
 /// An instance whose upgrade failed or was cancelled is left alone for so long.
@@ -20,10 +25,34 @@ const AFTER_FAILURE: SignedDuration = SignedDuration::from_hours(24);
 /// How the name of a snapshot begins that is taken for a patch.
 const SNAPSHOT: &str = "before-patch-";
 
+/// Upgrades instances with `AutoUpgrade` to new patch releases.
+#[derive(Clone)]
+pub struct Patching<S> {
+    /// Handles the requests.
+    pub service: S,
+    /// Provides the time.
+    pub clock: Arc<dyn Clock>,
+    /// A step does nothing unless this control plane leads.
+    pub leadership: Arc<dyn Leadership>,
+    /// Provides the maintenance window and the advisories.
+    pub policies: Policies,
+    /// The most instances that are upgraded at once.
+    pub at_once: usize,
+}
+
+impl<S: AsRef<Service> + Send + 'static> Task for Patching<S> {
+    async fn step(&mut self) -> Next {
+        if self.leadership.epoch().is_some() {
+            self.service.as_ref().patch(&self.policies, self.at_once, self.clock.now()).await;
+        }
+        Next::After(EVERY)
+    }
+}
+
 impl Service {
     /// Begins what is due, so that at most `at_once` such instances are being upgraded. What fails is tried again at the next
     /// call.
-    pub async fn patch(&self, policies: &Policies, at_once: usize, now: Timestamp) {
+    async fn patch(&self, policies: &Policies, at_once: usize, now: Timestamp) {
         let patched = self.view.instances_where(|instance| instance.spec.meta.auto_patch);
         let all: Vec<_> = patched.iter().filter_map(|one| Some((one.as_ref(), self.view.status(&one.id)?))).collect();
         if all.is_empty() {

@@ -1,0 +1,56 @@
+//! Drives a single task.
+
+use std::{sync::Arc, time::Duration};
+
+use tokio::sync::Notify;
+use tokio_util::sync::CancellationToken;
+
+use crate::{OnStop, Queue, Stepped, Task};
+
+/// Runs one task. By default the first step starts at once, and stopping cancels a running step.
+#[must_use]
+pub struct Driver<T> {
+    name: &'static str,
+    make: Box<dyn FnMut() -> T + Send>,
+    delay: Duration,
+    wake: Arc<Notify>,
+    on_stop: OnStop,
+}
+
+impl<T: Task> Driver<T> {
+    /// `make` creates the task at the start and after each panic. `name` identifies it in the log.
+    pub fn new(name: &'static str, make: impl FnMut() -> T + Send + 'static) -> Self {
+        Self { name, make: Box::new(make), delay: Duration::ZERO, wake: Arc::default(), on_stop: OnStop::Cancel }
+    }
+
+    /// Pauses before the first step.
+    pub fn delayed(self, delay: Duration) -> Self {
+        Self { delay, ..self }
+    }
+
+    /// Wakes the task at each notification.
+    pub fn woken_by(self, wake: Arc<Notify>) -> Self {
+        Self { wake, ..self }
+    }
+
+    /// Sets what happens to a running step when the driver stops.
+    pub fn on_stop(self, on_stop: OnStop) -> Self {
+        Self { on_stop, ..self }
+    }
+
+    /// Runs until `stop` is cancelled or the task is done. No step is running when this returns.
+    pub async fn run(self, stop: CancellationToken) {
+        let Self { name, mut make, delay, wake, on_stop } = self;
+        let mut queue = Queue::default();
+        queue.add_after(name, delay, move |_| make());
+        loop {
+            tokio::select! {
+                biased;
+                () = stop.cancelled() => break,
+                () = wake.notified() => queue.wake(&name),
+                (_, stepped) = queue.next() => if stepped == Stepped::Done { break },
+            }
+        }
+        queue.stop(on_stop).await;
+    }
+}

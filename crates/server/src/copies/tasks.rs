@@ -1,0 +1,104 @@
+//! The background tasks that keep the copies current.
+
+use std::{
+    mem::{Discriminant, discriminant},
+    sync::Arc,
+    time::Duration,
+};
+
+use cetcd_core::Backoff;
+use cetcd_driver::{Driver, Next, Task};
+use cetcd_recovery::{Error, Result};
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+
+use super::Copies;
+
+/// How long minor changes wait for an upload.
+const MINOR_WITHIN: Duration = Duration::from_secs(600);
+/// The shortest pause between two steps.
+const TICK: Duration = Duration::from_secs(1);
+const BACKOFF: Backoff = Backoff::seconds(2, 30);
+
+impl Copies {
+    /// Copies every change of the store until `stop`. The first upload tells earlier hosts that they are superseded.
+    pub async fn follow_store(self: Arc<Self>, stop: CancellationToken) {
+        *self.uploaded.lock().await = None;
+        // Two tasks, so that storage that hangs does not delay the local copy.
+        tokio::join!(
+            self.driver("local store copy", Target::Local).run(stop.clone()),
+            self.driver("store upload", Target::Store).run(stop),
+        );
+    }
+
+    /// Copies every new record of the audit log until `stop`.
+    pub async fn follow_audit_log(self: Arc<Self>, stop: CancellationToken) {
+        self.driver("audit log upload", Target::AuditLog).run(stop).await;
+    }
+
+    fn driver(self: &Arc<Self>, name: &'static str, target: Target) -> Driver<Copying> {
+        let copies = Arc::clone(self);
+        Driver::new(name, move || Copying { copies: Arc::clone(&copies), target, logged: None })
+    }
+}
+
+#[derive(Clone, Copy)]
+enum Target {
+    /// The copy of the store in the data directory.
+    Local,
+    /// The copies of the store in backup storage.
+    Store,
+    /// The audit log in backup storage.
+    AuditLog,
+}
+
+impl Target {
+    /// Updates the copy. Returns an extra pause, which bounds the store copies' share of the CPU.
+    async fn update(self, copies: &Copies) -> Result<Duration> {
+        match self {
+            Self::Local => {
+                let began = Instant::now();
+                copies.refresh_local(&mut *copies.local.lock().await).await?;
+                Ok(began.elapsed() * 50)
+            }
+            Self::Store => Ok(copies.upload_store(MINOR_WITHIN).await? * 10),
+            Self::AuditLog => copies.upload_audit_log().await.map(|()| TICK),
+        }
+    }
+
+    fn failure(self) -> &'static str {
+        match self {
+            Self::Local => "the local backup copy of the store in the data directory could not be updated",
+            Self::Store => "the store could not be copied to backup storage",
+            Self::AuditLog => "the audit log could not be copied to backup storage",
+        }
+    }
+}
+
+struct Copying {
+    copies: Arc<Copies>,
+    target: Target,
+    /// The kind of error of the last step. A failure is logged once, when it starts.
+    logged: Option<Discriminant<Error>>,
+}
+
+impl Task for Copying {
+    async fn step(&mut self) -> Next {
+        match self.target.update(&self.copies).await {
+            Ok(extra) => {
+                self.logged = None;
+                Next::After(TICK + extra)
+            }
+            Err(error) => {
+                let kind = discriminant(&error);
+                match error {
+                    _ if self.logged.replace(kind) == Some(kind) => {}
+                    Error::Conflict => {}
+                    Error::Behind(_) | Error::Superseded(_) => tracing::error!("{error}"),
+                    _ => tracing::warn!("{}; retrying: {error}", self.target.failure()),
+                }
+                Next::Retry(BACKOFF)
+            }
+        }
+    }
+}

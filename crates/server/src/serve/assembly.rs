@@ -1,0 +1,78 @@
+//! Builds a control plane as `serve` does, around a data plane that the caller provides. The scale benchmark uses this to
+//! measure the real wiring with simulated members.
+
+use std::sync::{Arc, Mutex};
+
+use anyhow::Result;
+use cetcd_controller::{World, backups::Backups};
+use cetcd_etcd::{EtcdOperator, Installer};
+use cetcd_gateway::Gateway;
+use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_runtime::{Endpoints, Members, Software};
+use cetcd_service::{BackupStorage, LiveClusters, Service};
+use cetcd_store::view::View;
+use prometheus_client::registry::Registry;
+use tokio_util::sync::CancellationToken;
+
+use super::{gateway_options, guarded, monitor, open, root, service, world};
+use crate::{settings::Settings, state::State};
+
+/// Runs members and endpoints.
+pub struct Runtime {
+    /// Runs members.
+    pub members: Arc<dyn Members>,
+    /// Runs endpoints.
+    pub endpoints: Arc<dyn Endpoints>,
+    /// Installs etcd.
+    pub software: Arc<dyn Software>,
+}
+
+/// Everything outside the control plane and its store.
+pub struct DataPlane {
+    /// Runs the clusters.
+    pub runtime: Runtime,
+    /// The controller's access to clusters.
+    pub admin: Arc<dyn EtcdOperator>,
+    /// The monitor's access to members.
+    pub members: Arc<dyn LiveMembers>,
+    /// The handlers' access to clusters.
+    pub clusters: Arc<dyn LiveClusters>,
+    /// The controller's access to backups.
+    pub backups: Arc<dyn Backups>,
+    /// The handlers' access to backups.
+    pub storage: Arc<dyn BackupStorage>,
+    /// The etcd versions on offer.
+    pub versions: Arc<dyn Installer>,
+}
+
+/// The parts of a control plane. The caller runs them.
+pub struct ControlPlane {
+    /// The dependencies of the controller.
+    pub world: World,
+    /// Reads members' metrics.
+    pub monitor: Arc<Monitor>,
+    /// Serves the API.
+    pub gateway: Gateway<Service>,
+}
+
+/// Builds a control plane on `state`, and writes `credentials.env` at the first start. Its view follows the store until
+/// `stop`.
+pub async fn assemble(
+    settings: Settings,
+    state: &State,
+    stop: &CancellationToken,
+    data_plane: impl FnOnce(&Arc<View>) -> DataPlane,
+) -> Result<ControlPlane> {
+    let dir = settings.data_dir.clone();
+    let (base, follow_view) = open(settings, dir, state).await?;
+    let accounts = root::open_accounts(&base, stop).await?;
+    let DataPlane { runtime, admin, members, clusters, backups, storage, versions } = data_plane(&base.view);
+    let mut registry = Registry::default();
+    let world = World { admin, ..world(&base, Some(runtime), backups, &mut registry).await? };
+    let monitor = monitor(&base, Arc::clone(&members), &mut registry);
+    let service = Service { versions, ..service(&base, (members, clusters), storage, &monitor, &accounts)? };
+    let options = gateway_options(&base.settings, &base.dir);
+    let gateway = Gateway::new(options, service, accounts, Arc::new(Mutex::new(registry)))?;
+    tokio::spawn(guarded(follow_view, stop.clone()));
+    Ok(ControlPlane { world, monitor, gateway })
+}
