@@ -97,7 +97,7 @@ pub enum Error {
     },
     /// The member did not give a snapshot, or not to its end.
     #[error("cannot get a snapshot: {0}")]
-    Source(#[from] cetcd_etcd::Error),
+    Source(#[from] cetcd_cluster::Error),
     /// What the member gave is no whole snapshot. Nothing of it was kept.
     #[error("the member sent an invalid snapshot, which was discarded: {reason}")]
     BadSnapshot {

@@ -17,7 +17,7 @@
 //! - [`BackupKey`] is an instance's own key. Draw one ([`BackupKey::draw`]) when its first backup is taken, keep
 //!   it sealed with its other secrets, and keep it for as long as any of its snapshots: without it they are noise.
 //!
-//! Where a snapshot comes from is [`cetcd_etcd::EtcdOperator::snapshot`]: ask a follower for it. Long work tells
+//! Where a snapshot comes from is [`cetcd_cluster::ClusterReader::snapshot`]: ask a follower for it. Long work tells
 //! how far it is through [`Progress`], which is polled from elsewhere. Work that is dropped leaves nothing that
 //! would be listed.
 //!

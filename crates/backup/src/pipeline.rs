@@ -17,8 +17,9 @@ use std::{
 };
 
 use bytes::Bytes;
+use cetcd_cluster::SnapshotStream;
 use cetcd_core::{Entropy, InstanceId};
-use cetcd_etcd::{SnapshotCheck, SnapshotInfo, SnapshotStream};
+use cetcd_etcd::{SnapshotCheck, SnapshotInfo};
 use futures::{StreamExt, stream::BoxStream};
 use tokio::sync::{mpsc, oneshot};
 

@@ -11,8 +11,8 @@ use std::{
 };
 
 use bytes::Bytes;
+use cetcd_cluster::SnapshotStream;
 use cetcd_core::{Clock, Entropy, InstanceId};
-use cetcd_etcd::SnapshotStream;
 use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;

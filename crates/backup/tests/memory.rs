@@ -6,7 +6,8 @@ mod support;
 
 use bytes::Bytes;
 use cetcd_backup::Progress;
-use cetcd_etcd::{SnapshotStream, testing::large};
+use cetcd_cluster::SnapshotStream;
+use cetcd_etcd::testing::large;
 use futures::StreamExt;
 use support::{about, id, in_folder, instance, key};
 

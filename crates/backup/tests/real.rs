@@ -2,7 +2,7 @@
 #![cfg(target_os = "linux")]
 #![allow(clippy::unwrap_used, missing_docs)]
 
-#[path = "../../etcd/tests/support/mod.rs"]
+#[path = "../../cluster/tests/support/mod.rs"]
 #[allow(dead_code, clippy::duration_suboptimal_units)]
 mod etcd;
 mod support;
@@ -19,15 +19,13 @@ use cetcd_backup::{
     Error, Location, Progress, Repository, RestoreTestOutcome, RestoreTestResult, RestoreTester, RestoreTool,
     RestoredMember, jobs::remove_leftovers, restore::DEFAULT_BUMP, store,
 };
+use cetcd_cluster::{ClientCredentials, ClusterAdmin, ClusterClient, ClusterReader, Target, client::Options};
 use cetcd_core::{
     EtcdVersion,
     clock::SystemClock,
     member::{MemberPaths, MemberSpec, Start},
 };
-use cetcd_etcd::{
-    ClientCredentials, EtcdAdmin, EtcdOperator, Installer, LiveAdmin, Target, client::Options, command_arguments,
-    database_contents,
-};
+use cetcd_etcd::{Installer, command_arguments, database_contents};
 use etcd_client::{
     Certificate, Client, CompactionOptions, ConnectOptions, GetOptions, Identity, Permission, PutOptions, TlsOptions,
     WatchOptions,
@@ -56,8 +54,8 @@ async fn tested(repository: &Repository, options: &TestOptions) -> Result<Restor
     repository.test_restore(&key(), &instance(), &id("snap-1"), &options.version, &options.work_dir, job).await
 }
 
-fn admin() -> LiveAdmin {
-    LiveAdmin::new(Options { timeout: Duration::from_secs(10) })
+fn admin() -> ClusterClient {
+    ClusterClient::new(Options { timeout: Duration::from_secs(10) })
 }
 
 /// The newest of each of 3.4, 3.5 and 3.6.
@@ -71,12 +69,13 @@ fn one_of_each() -> Vec<EtcdVersion> {
 
 async fn connect(target: &Target) -> Client {
     let credentials = target.credentials.as_ref().unwrap();
+    let own = credentials.client.as_ref().unwrap();
     let tls = TlsOptions::new()
         .ca_certificate(Certificate::from_pem(&credentials.ca))
-        .identity(Identity::from_pem(&credentials.client.cert, &credentials.client.key))
-        .domain_name(target.address.ip().to_string());
+        .identity(Identity::from_pem(&own.cert, &own.key))
+        .domain_name(target.address().host());
     let options = ConnectOptions::new().with_tls(tls).with_timeout(Duration::from_secs(20));
-    Client::connect([format!("https://{}", target.address)], Some(options)).await.unwrap()
+    Client::connect([target.url.to_string()], Some(options)).await.unwrap()
 }
 
 /// Keys with history, deletions, a compaction, a lease, users and roles.
@@ -148,7 +147,7 @@ impl Restored {
         command.args(command_arguments(spec, &paths)).env_clear().current_dir(folder).stdin(Stdio::null());
         let child = etcd::spawn(command.stdout(log.try_clone().unwrap()).stderr(log));
         let credentials = Some(Arc::clone(credentials));
-        Self(child, Target { instance: spec.instance.clone(), address: spec.client, credentials })
+        Self(child, Target::hosted(spec.instance.clone(), spec.client, credentials))
     }
 }
 

@@ -7,8 +7,8 @@ use std::{fs, os::unix::fs::PermissionsExt};
 
 use bytes::Bytes;
 use cetcd_backup::{BackupKey, Error, Progress, RestoreTestOutcome, RestoreTestResult};
+use cetcd_cluster::SnapshotStream;
 use cetcd_core::InstanceId;
-use cetcd_etcd::SnapshotStream;
 use futures::StreamExt;
 use jiff::Timestamp;
 use support::{about, database, files, id, in_folder, instance, key, stream};
@@ -81,8 +81,10 @@ async fn a_stream_that_is_not_whole_leaves_nothing() {
     let whole = database(3000).snapshot();
     let mut changed = whole.clone();
     changed[100_000] ^= 1;
-    let broken_off =
-        futures::stream::iter([Ok(Bytes::copy_from_slice(&whole[..100_000])), Err(cetcd_etcd::Error::NoMemberToAsk)]);
+    let broken_off = futures::stream::iter([
+        Ok(Bytes::copy_from_slice(&whole[..100_000])),
+        Err(cetcd_cluster::Error::NoMemberToAsk),
+    ]);
     let sources = [
         stream(whole[..whole.len() - 1].to_vec()),
         stream(whole[..whole.len() - 32].to_vec()),

@@ -3,7 +3,7 @@
 
 #[path = "support/s3.rs"]
 mod s3;
-#[path = "../../etcd/tests/support/skip.rs"]
+#[path = "../../cluster/tests/support/skip.rs"]
 mod skip;
 mod support;
 

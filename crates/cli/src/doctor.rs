@@ -12,13 +12,14 @@ use std::{
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::{Location, store::probe};
+use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::StoredBackups;
 use cetcd_core::{
     advisory,
     backup::{Snapshot, StorageHealth},
     condition::Severity,
 };
-use cetcd_etcd::{Installer, client::LiveAdmin};
+use cetcd_etcd::Installer;
 use cetcd_store::{Store, records, state::STORE_FILE};
 use serde_json::{Value, json};
 
@@ -192,7 +193,7 @@ async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {
     let mut warnings = Vec::new();
     // The `store` check reports a store that does not open.
     if let Ok(state) = state::open_present(dir).await {
-        let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
+        let admin = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
         let backups = storage::backups(settings, dir, &state.store, &state.sealer, admin)?;
         if may_probe && let Err(failure) = backups.check_storage(None).await {
             bail!("{}", failure.reason);

@@ -9,9 +9,9 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use cetcd_backup::Progress;
+use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::{Backups, StoredBackups};
 use cetcd_core::{InstanceId, backup::Snapshot};
-use cetcd_etcd::client::LiveAdmin;
 use cetcd_store::{Compare, Store, Txn, records};
 use indicatif::{ProgressBar, ProgressStyle};
 
@@ -132,7 +132,7 @@ pub(super) fn on_the_host(
     runtime.block_on(async {
         let state = state::open_present(&dir).await?;
         let (store, sealer): (Arc<dyn Store>, _) = (state.store, state.sealer);
-        let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
+        let admin = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
         let backups = Arc::new(storage::backups(&settings, Path::new(&dir), &store, &sealer, admin)?);
         work(backups, store).await
     })

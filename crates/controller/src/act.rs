@@ -10,6 +10,7 @@ mod restore;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
+use cetcd_cluster::{AlarmKind, Target};
 use cetcd_core::{
     Instance, InstanceId, Status,
     action::Action,
@@ -22,7 +23,6 @@ use cetcd_core::{
     reason::Fact,
     task::TaskKind,
 };
-use cetcd_etcd::{admin::Target, operator::AlarmKind};
 use cetcd_runtime::{Layout, Stop};
 use cetcd_store::{
     Compare, Txn, events,

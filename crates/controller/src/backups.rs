@@ -19,11 +19,11 @@ mod take;
 use std::{collections::BTreeSet, path::PathBuf};
 
 use async_trait::async_trait;
+use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::{Contents, Finding, Outline, RestoreTestReport, Snapshot},
 };
-use cetcd_etcd::{Login, admin::Target};
 use cetcd_runtime::Software;
 
 pub use controller::{BackupController, BackupOutcome};

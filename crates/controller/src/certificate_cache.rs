@@ -6,12 +6,12 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
+use cetcd_cluster::ClientCredentials;
 use cetcd_core::InstanceId;
-use cetcd_etcd::admin::ClientCredentials;
 use cetcd_runtime::Fingerprint;
-use cetcd_store::records;
+use cetcd_store::{Store, records, seal::Sealer};
 
-use crate::{Result, World, certificates::Read};
+use crate::{Issue, Result, World, certificates::Read};
 
 /// What follows from the certificates of an instance.
 pub(crate) struct Certificates {
@@ -43,32 +43,36 @@ impl CertificateCache {
     pub(crate) fn forget(&self, id: &InstanceId) {
         self.all().remove(id);
     }
+
+    /// Returns the stored certificates of an instance, or `None` if it has none. Parses them only if they changed.
+    pub(crate) async fn read(
+        &self,
+        store: &dyn Store,
+        sealer: &Sealer,
+        issuer: &dyn Issue,
+        id: &InstanceId,
+    ) -> Result<Option<Arc<Certificates>>> {
+        let Some(entry) = store.get(&records::certificates_key(id)).await? else {
+            self.forget(id);
+            return Ok(None);
+        };
+        if let Some(known) = self.of(id).filter(|known| known.revision == entry.mod_revision) {
+            return Ok(Some(known));
+        }
+        let all = records::open_certificates(sealer, id, &entry)?;
+        let print = |ordinal: &u32| Some((*ordinal, Fingerprint::of(&all.of_member(*ordinal)?)));
+        let certificates = Arc::new(Certificates {
+            revision: entry.mod_revision,
+            client: Arc::new(ClientCredentials { ca: all.trusted(), client: Some(all.client.clone()) }),
+            read: Read::new(issuer, &all)?,
+            prints: all.members.keys().filter_map(print).collect(),
+        });
+        self.all().insert(id.clone(), Arc::clone(&certificates));
+        Ok(Some(certificates))
+    }
 }
 
 /// The certificates of an instance as they are in the store; `None` where it has none.
 pub(crate) async fn read(world: &World, id: &InstanceId) -> Result<Option<Arc<Certificates>>> {
-    let Some(entry) = world.store.get(&records::certificates_key(id)).await? else {
-        world.certificates.forget(id);
-        return Ok(None);
-    };
-    if let Some(known) = world.certificates.of(id).filter(|known| known.revision == entry.mod_revision) {
-        return Ok(Some(known));
-    }
-    let all = records::open_certificates(&world.sealer, id, &entry)?;
-    let print = |ordinal: &u32| Some((*ordinal, Fingerprint::of(&all.of_member(*ordinal)?)));
-    let certificates = Arc::new(Certificates {
-        revision: entry.mod_revision,
-        client: Arc::new(ClientCredentials { ca: all.trusted(), client: all.client.clone() }),
-        read: Read::new(world.issuer.as_ref(), &all)?,
-        prints: all.members.keys().filter_map(print).collect(),
-    });
-    world.certificates.all().insert(id.clone(), Arc::clone(&certificates));
-    Ok(Some(certificates))
-}
-
-impl World {
-    /// What lets the control plane in to the members of an instance; `None` where it has no certificates yet.
-    pub async fn credentials(&self, id: &InstanceId) -> Result<Option<Arc<ClientCredentials>>> {
-        Ok(read(self, id).await?.map(|certificates| Arc::clone(&certificates.client)))
-    }
+    world.certificates.read(world.store.as_ref(), &world.sealer, world.issuer.as_ref(), id).await
 }

@@ -25,7 +25,7 @@ pub enum Error {
     Runtime(#[from] cetcd_runtime::Error),
     /// A member failed.
     #[error(transparent)]
-    Etcd(#[from] cetcd_etcd::Error),
+    Etcd(#[from] cetcd_cluster::Error),
     /// Certificates could not be made.
     #[error("cannot issue certificates: {0}")]
     Certificates(#[from] cetcd_pki::Error),
@@ -87,7 +87,7 @@ impl Error {
     /// Whether it is only too early: for etcd, with a learner that lags or a member that has just come back, or for a
     /// Prometheus.
     pub fn is_too_early(&self) -> bool {
-        use cetcd_etcd::Error as Etcd;
+        use cetcd_cluster::Error as Etcd;
         if matches!(self, Self::NotYetWatched { .. }) {
             return true;
         }
@@ -103,7 +103,7 @@ impl Error {
 
     /// Whether a member gave no answer: what is so of it is not known.
     pub fn is_unanswered(&self) -> bool {
-        matches!(self, Self::Etcd(cetcd_etcd::Error::NotServing { .. }))
+        matches!(self, Self::Etcd(cetcd_cluster::Error::NotServing { .. }))
     }
 
     /// Whether it is no fault at all, only a race that the next reconciliation settles.

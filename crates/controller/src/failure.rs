@@ -47,8 +47,8 @@ mod tests {
     use super::*;
 
     fn unanswered() -> Error {
-        let address = ([127, 0, 0, 1], 2379).into();
-        cetcd_etcd::Error::NotServing { address, reason: "no response within 1500 ms".to_owned() }.into()
+        let address = std::net::SocketAddr::from(([127, 0, 0, 1], 2379)).into();
+        cetcd_cluster::Error::NotServing { address, reason: "no response within 1500 ms".to_owned() }.into()
     }
 
     #[test]
@@ -65,7 +65,7 @@ mod tests {
     #[test]
     fn what_was_refused_is_a_failure_at_once_and_a_call_without_an_answer_does_not_end_it() {
         let mut failure = Failure::default();
-        failure.note(Err(&cetcd_etcd::Error::Corrupt.into()));
+        failure.note(Err(&cetcd_cluster::Error::Corrupt.into()));
         let refused = failure.reason().expect("it was refused").to_owned();
         failure.note(Err(&unanswered()));
         assert_eq!(failure.reason(), Some(refused.as_str()));

@@ -30,6 +30,7 @@ mod reconcile;
 mod record;
 mod refresh;
 mod status_overlay;
+mod targets;
 mod unrecorded;
 mod world;
 

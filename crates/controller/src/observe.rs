@@ -6,6 +6,7 @@ mod member;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
 
+use cetcd_cluster::{Alarm, AlarmKind, ClusterMember, Target};
 use cetcd_core::{
     Instance, Status,
     certificates::Issued,
@@ -18,20 +19,18 @@ use cetcd_core::{
     presence::Doubt,
     prometheus::wanted_by,
 };
-use cetcd_etcd::{
-    admin::Target,
-    operator::{Alarm, AlarmKind, ClusterMember},
-};
 use cetcd_runtime::{EndpointView, Layout, MemberView, MembersView};
 use cetcd_store::{Store, records};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 
 use self::ends::Ends;
+pub(crate) use crate::targets::target;
 use crate::{
     Error, Result, World,
     certificate_cache::{self, Certificates},
     reading::Reading,
+    targets::load_passwords,
 };
 
 /// How long what was seen of auth counts: the question costs a read of a quorum, and a line in the member's log.
@@ -42,7 +41,7 @@ const AUTH_COUNTS: SignedDuration = SignedDuration::from_secs(30);
 pub(crate) struct Memory {
     /// The certificates, and thereby the way in.
     pub certificates: Option<Arc<Certificates>>,
-    /// The revision of root's passwords that the admin was given.
+    /// The revision of root's passwords that the reader was given.
     known_passwords: Option<u64>,
     /// A member did not let the control plane in at the last observation.
     was_refused: bool,
@@ -194,25 +193,20 @@ async fn observe_runtime(world: &World, instance: &Instance, memory: &mut Memory
     }
 }
 
-/// Gives the admin root's passwords, where there are any that it lacks: before anything is asked that may
+/// Gives the reader root's passwords, where there are any that it lacks: before anything is asked that may
 /// take them. They are given even where the certificate is enough, which the members decide.
 async fn pass_passwords(world: &World, instance: &Instance, memory: &mut Memory) -> Result<()> {
     // The desired state may name no password though root has one that is stored: its task was cancelled.
     if instance.spec.cluster.auth.password_generation == 0 && !memory.was_refused {
         return Ok(());
     }
-    let id = &instance.id;
-    let Some(entry) = world.store.get(&records::root_passwords_key(id)).await? else { return Ok(()) };
-    if memory.known_passwords != Some(entry.mod_revision) {
-        let passwords = records::open_root_passwords(&world.sealer, id, &entry)?;
-        world.admin.log_in_with(id, &passwords.newest_first());
-        memory.known_passwords = Some(entry.mod_revision);
-    }
+    let (store, reader) = (world.store.as_ref(), world.reader.as_ref());
+    load_passwords(store, &world.sealer, reader, &instance.id, &mut memory.known_passwords).await?;
     Ok(())
 }
 
-fn is_not_root(error: &cetcd_etcd::Error) -> bool {
-    matches!(error, cetcd_etcd::Error::NotRoot { .. })
+fn is_not_root(error: &cetcd_cluster::Error) -> bool {
+    matches!(error, cetcd_cluster::Error::NotRoot { .. })
 }
 
 /// The members that serve as voters of the cluster: those to ask about it.
@@ -245,7 +239,7 @@ async fn observe_cluster(world: &World, instance: &Instance, through: &[Target])
     if through.is_empty() {
         return Cluster::default();
     }
-    let (listed, alarms) = futures::join!(world.admin.members(through), world.admin.alarms(through));
+    let (listed, alarms) = futures::join!(world.reader.members(through), world.reader.alarms(through));
     let errors = [listed.as_ref().err(), alarms.as_ref().err()];
     let refused = errors.into_iter().flatten().find(|error| is_not_root(error)).map(ToString::to_string);
     let membership = listed.inspect_err(|error| tracing::debug!(instance = %instance.id, %error, "no list")).ok();
@@ -256,7 +250,7 @@ async fn observe_cluster(world: &World, instance: &Instance, through: &[Target])
     };
     let revision = match through.first() {
         Some(member) if alarms.iter().any(|alarm| alarm.kind == AlarmKind::NoSpace) => {
-            world.admin.status(member).await.ok().map(|status| status.revision)
+            world.reader.status(member).await.ok().map(|status| status.revision)
         }
         _ => None,
     };
@@ -285,7 +279,7 @@ async fn observe_auth(
     if let Some(seen) = memory.auth.as_ref().filter(counts) {
         return Some(seen.on);
     }
-    let asked = world.admin.auth_enabled(through).await;
+    let asked = world.reader.auth_enabled(through).await;
     let on = asked
         .inspect_err(
             |error| tracing::debug!(instance = %instance.id, %error, "whether authentication is on is unknown"),
@@ -368,7 +362,7 @@ async fn observe_survivors(
         // Clients are sent to a node that is cut off for as long as its answer is waited for.
         let is_cut_off = world.objects.is_some() && member.process == Process::Unknown;
         let runs = member.process.may_run() && !is_cut_off;
-        let said = if runs { world.admin.status(&target).await.ok() } else { None };
+        let said = if runs { world.reader.status(&target).await.ok() } else { None };
         let Some(said) = said else {
             // One that was started again without a quorum does not answer.
             let found = world.members.examine(&instance.id, member.ordinal).await.ok()?;
@@ -384,7 +378,7 @@ async fn observe_survivors(
                 peers: found.peers,
             });
         };
-        let known = world.admin.known_members(&target).await.unwrap_or_default();
+        let known = world.reader.known_members(&target).await.unwrap_or_default();
         Some(SurvivorState {
             ordinal: member.ordinal,
             cluster_id: said.cluster_id,
@@ -402,20 +396,6 @@ async fn observe_survivors(
 
 fn peer(member: ClusterMember) -> Peer {
     Peer { id: member.id, urls: member.peer_urls, learner: member.learner, started: !member.name.is_empty() }
-}
-
-/// How to ask the member at `address`; `None` where that takes certificates that are not there.
-pub(crate) fn target(
-    instance: &Instance,
-    address: std::net::SocketAddr,
-    certificates: Option<&Certificates>,
-) -> Option<Target> {
-    let credentials = match (instance.spec.cluster.security.https, certificates) {
-        (false, _) => None,
-        (true, Some(certificates)) => Some(Arc::clone(&certificates.client)),
-        (true, None) => return None,
-    };
-    Some(Target { instance: instance.id.clone(), address, credentials })
 }
 
 /// The record that a plan presumes.

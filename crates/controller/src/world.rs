@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
+use cetcd_cluster::{ClusterAdmin, ClusterReader};
 use cetcd_core::{Clock, Entropy, Instance, epoch::Leadership, network::Networks, policies::Policies};
-use cetcd_etcd::operator::EtcdOperator;
 use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Software};
 use cetcd_store::{Store, seal::Sealer};
 
@@ -31,8 +31,10 @@ pub struct World {
     pub objects: Option<Arc<dyn Objects>>,
     /// Whether this control plane may act.
     pub leadership: Arc<dyn Leadership>,
-    /// Asks live members.
-    pub admin: Arc<dyn EtcdOperator>,
+    /// Reads from clusters. Observation and backups use only this.
+    pub reader: Arc<dyn ClusterReader>,
+    /// Changes clusters. Shares its connections and passwords with `reader`.
+    pub admin: Arc<dyn ClusterAdmin>,
     /// Makes certificates.
     pub issuer: Arc<dyn Issue>,
     /// The certificates that were read so far.

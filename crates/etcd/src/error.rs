@@ -1,111 +1,13 @@
-//! What goes wrong, in words that say what to do.
+//! Errors of the installer.
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::path::PathBuf;
 
 use cetcd_core::EtcdVersion;
 
-/// What went wrong with a member, a version or its installation.
+/// Why a version of etcd could not be installed.
 #[derive(Debug, thiserror::Error)]
 #[non_exhaustive]
 pub enum Error {
-    /// The member does not answer, or not in time.
-    #[error("{address} is not serving: {reason}")]
-    NotServing {
-        /// Its client address.
-        address: SocketAddr,
-        /// Why, in words.
-        reason: String,
-    },
-    /// No member was named that could be asked.
-    #[error("no member is available to query")]
-    NoMemberToAsk,
-    /// The member does not let the control plane do it.
-    #[error(
-        "{address} rejected the control plane's login as root: {reason}. Provide the password of the etcd user root \
-         with ModifyEtcdAttribute"
-    )]
-    NotRoot {
-        /// Its client address.
-        address: SocketAddr,
-        /// What etcd said.
-        reason: String,
-    },
-    /// The learner lags behind the leader, or did not start yet.
-    #[error("member {id:x} is not in sync with the leader yet")]
-    NotInSync {
-        /// The learner.
-        id: u64,
-    },
-    /// There is a learner already.
-    #[error("the cluster has the maximum number of learners; promote or remove one first")]
-    TooManyLearners,
-    /// etcd holds the change for one that would cost the quorum.
-    #[error("etcd refused the membership change: {reason}. All voting members must be up and connected for 5 s")]
-    UnsafeReconfiguration {
-        /// What etcd said.
-        reason: String,
-    },
-    /// The cluster has no such member.
-    #[error("the cluster has no member {id:x}")]
-    NoSuchMember {
-        /// The member.
-        id: u64,
-    },
-    /// The member does not lead the cluster.
-    #[error("{address} is not the leader of its cluster")]
-    NotLeader {
-        /// Its client address.
-        address: SocketAddr,
-    },
-    /// The member cannot lead: it is a learner, or away.
-    #[error("member {id:x} cannot become leader")]
-    CannotLead {
-        /// The member.
-        id: u64,
-    },
-    /// The history of that revision is gone.
-    #[error("revision {revision} was compacted")]
-    Compacted {
-        /// The revision.
-        revision: i64,
-    },
-    /// The member has not seen that revision yet.
-    #[error("revision {revision} does not exist yet")]
-    FutureRevision {
-        /// The revision.
-        revision: i64,
-    },
-    /// There is no user root whose password could be set.
-    #[error("the cluster has no root user; enable authentication to create it")]
-    NoRootUser,
-    /// A user was to have a role that does not exist.
-    #[error("the cluster has no role {name:?}")]
-    NoSuchRole {
-        /// Its name.
-        name: String,
-    },
-    /// A CORRUPT alarm is raised: the cluster does nothing but tell and clear its alarms.
-    #[error(
-        "the cluster rejects requests because its members have inconsistent data; repair them, then disarm the \
-         CORRUPT alarm"
-    )]
-    Corrupt,
-    /// etcd refused, for another reason.
-    #[error("{address} refused the request: {reason}")]
-    Refused {
-        /// The member's client address.
-        address: SocketAddr,
-        /// What etcd said.
-        reason: String,
-    },
-    /// What the member sent is no whole snapshot. The file was thrown away.
-    #[error("the snapshot from {address} was discarded: {reason}")]
-    BadSnapshot {
-        /// The member's client address.
-        address: SocketAddr,
-        /// What is wrong with it.
-        reason: String,
-    },
     /// The version must not be run.
     #[error("etcd {version} is not supported: {why}")]
     NeverOffered {
@@ -187,29 +89,9 @@ pub enum Error {
 }
 
 impl Error {
-    /// What is wrong, for a text that names the member already.
-    pub fn evidence(&self) -> String {
-        match self {
-            Self::NotServing { reason, .. } => reason.clone(),
-            other => other.to_string(),
-        }
-    }
-
-    /// Whether the same call may succeed later without anything being changed by a person.
+    /// Whether the same call may succeed later without manual intervention.
     pub fn is_retryable(&self) -> bool {
-        matches!(
-            self,
-            Self::NotServing { .. }
-                | Self::NotInSync { .. }
-                | Self::TooManyLearners
-                | Self::UnsafeReconfiguration { .. }
-                | Self::NotLeader { .. }
-                | Self::CannotLead { .. }
-                | Self::FutureRevision { .. }
-                | Self::BadSnapshot { .. }
-                | Self::Download { .. }
-                | Self::Io { .. }
-        )
+        matches!(self, Self::Download { .. } | Self::Io { .. })
     }
 
     pub(crate) fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {

@@ -1,45 +1,24 @@
-//! etcd knowledge: typed operations on live members, command lines by version, the version catalogue and
-//! the installer.
+//! etcd's flags by version, its file formats, the version catalogue and the installer. The crate `cetcd-cluster` talks
+//! to running members.
 
-pub mod admin;
-mod age;
-mod answers;
 mod archive;
 mod bolt;
-pub mod browse;
-mod bulk;
 pub mod catalogue;
-pub mod client;
 mod crc;
-pub mod edit;
 mod error;
 pub mod flags;
-mod metrics;
 pub mod offline;
-mod operate;
-pub mod operator;
-mod pace;
 mod pages;
 mod path;
-mod peer;
-mod session;
 mod snapshot;
 #[cfg(feature = "testing")]
 pub mod testing;
-pub mod users;
 pub mod versions;
 pub mod words;
 
-pub use admin::{ClientCredentials, EtcdAdmin, Target};
-pub use age::must_age;
-pub use client::LiveAdmin;
 pub use error::Error;
 pub use flags::command_arguments;
-pub use operator::{
-    Alarm, AlarmKind, ClusterMember, EtcdOperator, KvHash, Login, MemberStatus, SnapshotBucket, SnapshotInfo,
-};
-pub use pace::Pace;
-pub use snapshot::{SnapshotCheck, SnapshotStream, database_contents};
+pub use snapshot::{SnapshotBucket, SnapshotCheck, SnapshotInfo, database_contents};
 pub use versions::{Binaries, Installer, Versions};
 
 /// A result of this crate.

@@ -16,22 +16,15 @@ mod text;
 mod watch;
 
 use async_trait::async_trait;
-use cetcd_core::{Instance, status::MemberRecord};
 
 pub use cetcd_core::disk::Disk;
 pub use history::{Point, Series};
 pub use metric::Metric;
 pub use watch::{Monitor, Options};
 
-/// What is asked of a member itself.
+/// Measures the file systems that instances use.
 #[async_trait]
-pub trait LiveMembers: Send + Sync + 'static {
-    /// The text of the member's own `/metrics`, bounded in size and time; the reason where it cannot be had,
-    /// for the log.
-    async fn metrics(&self, instance: &Instance, member: &MemberRecord) -> Result<String, String>;
-
-    /// The file systems that instances live on; none where they are not observed.
-    async fn disks(&self) -> Vec<Disk> {
-        Vec::new()
-    }
+pub trait Disks: Send + Sync + 'static {
+    /// Returns the file systems that could be measured in time.
+    async fn measure(&self) -> Vec<Disk>;
 }

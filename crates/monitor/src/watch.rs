@@ -6,6 +6,7 @@ use std::{
     time::Duration,
 };
 
+use cetcd_cluster::Clusters;
 use cetcd_core::{
     Clock, Instance, InstanceId, Status,
     condition::Condition,
@@ -24,7 +25,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Disk, LiveMembers,
+    Disk, Disks,
     history::{History, Series, thinned},
     judge::{judge, judge_disks},
     metric::Metric,
@@ -74,7 +75,8 @@ impl Options {
 /// Reads and remembers.
 pub struct Monitor {
     view: Arc<View>,
-    members: Arc<dyn LiveMembers>,
+    clusters: Clusters,
+    disk_source: OnceLock<Arc<dyn Disks>>,
     clock: Arc<dyn Clock>,
     options: Options,
     watched: Mutex<BTreeMap<InstanceId, Watched>>,
@@ -95,10 +97,11 @@ struct Watched {
 
 impl Monitor {
     /// A monitor of the instances of `view`; [`run`](Self::run) makes it watch.
-    pub fn new(view: Arc<View>, members: Arc<dyn LiveMembers>, clock: Arc<dyn Clock>, options: Options) -> Arc<Self> {
+    pub fn new(view: Arc<View>, clusters: Clusters, clock: Arc<dyn Clock>, options: Options) -> Arc<Self> {
         Arc::new(Self {
             view,
-            members,
+            clusters,
+            disk_source: OnceLock::new(),
             clock,
             options,
             watched: Mutex::default(),
@@ -117,6 +120,11 @@ impl Monitor {
     /// Makes conditions report a status that no controller keeps up to date. Only the first call counts.
     pub fn follow_leadership(&self, leadership: Arc<dyn Leadership>) {
         let _ = self.leadership.set(leadership);
+    }
+
+    /// Makes conditions report low disk space. Only the first call counts.
+    pub fn watch_disks(&self, disks: Arc<dyn Disks>) {
+        let _ = self.disk_source.set(disks);
     }
 
     /// Since when the recorded status of the instance may be out of date, and why. `None` if it is current.
@@ -164,7 +172,10 @@ impl Monitor {
         let instances: Vec<(Arc<Instance>, Arc<Status>)> = instances.collect();
         let known: BTreeSet<&InstanceId> = instances.iter().map(|(instance, _)| &instance.id).collect();
         self.watched().retain(|id, _| known.contains(id));
-        let disks = self.members.disks().await;
+        let disks = match self.disk_source.get() {
+            Some(source) => source.measure().await,
+            None => Vec::new(),
+        };
         self.disks.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&disks);
         let members: usize = instances.iter().map(|(_, status)| status.members.len()).sum();
         let round = self.options.round(members);
@@ -191,10 +202,10 @@ impl Monitor {
 
     /// `round` is the time between two readings of a member.
     async fn read(&self, instance: &Instance, member: &MemberRecord, round: Duration) {
-        let text = match self.members.metrics(instance, member).await {
+        let text = match self.clusters.metrics(instance, member).await {
             Ok(text) => text,
             Err(reason) => {
-                tracing::debug!(instance = %instance.id, member = member.ordinal, reason, "no metrics");
+                tracing::debug!(instance = %instance.id, member = member.ordinal, %reason, "no metrics");
                 return;
             }
         };

@@ -21,14 +21,15 @@ use std::{
 };
 
 use async_trait::async_trait;
+use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target, client};
 use cetcd_core::{
     Clock, Instance, InstanceId, Status,
     instance::{BackupSettings, Charge},
     member::KeyPair,
-    status::{MemberRecord, Phase},
+    status::Phase,
 };
-use cetcd_etcd::{ClientCredentials, EtcdAdmin, LiveAdmin, Target, client};
-use cetcd_monitor::{LiveMembers, Metric, Monitor, Options};
+use cetcd_fakes::{FakeCluster, Responses};
+use cetcd_monitor::{Metric, Monitor, Options};
 use cetcd_pki::{Authority, CA_LIFE, LEAF_LIFE, LeafRequest};
 use cetcd_store::{Store, Txn, memory::MemoryStore, records, view::View};
 use jiff::Timestamp;
@@ -151,20 +152,20 @@ impl Drop for Members {
 
 /// The way to the members, but for the two hours that went before.
 struct Way {
-    admin: LiveAdmin,
+    admin: ClusterClient,
     credentials: BTreeMap<InstanceId, Arc<ClientCredentials>>,
     past: AtomicBool,
 }
 
 #[async_trait]
-impl LiveMembers for Way {
-    async fn metrics(&self, instance: &Instance, member: &MemberRecord) -> Result<String, String> {
+impl Responses for Way {
+    async fn metrics(&self, target: &Target) -> cetcd_cluster::Result<String> {
         if self.past.load(Ordering::Relaxed) {
             return Ok("etcd_server_is_leader 1\nprocess_open_fds 20\n".to_owned());
         }
-        let credentials = Some(Arc::clone(&self.credentials[&instance.id]));
-        let target = Target { instance: instance.id.clone(), address: member.client, credentials };
-        self.admin.metrics(&target).await.map_err(|error| error.to_string())
+        let credentials = Some(Arc::clone(&self.credentials[&target.instance]));
+        let target = Target::hosted(target.instance.clone(), target.address().socket().unwrap(), credentials);
+        self.admin.metrics(&target).await
     }
 }
 
@@ -232,7 +233,7 @@ fn issue(dir: &Path) -> BTreeMap<InstanceId, Arc<ClientCredentials>> {
         fs::write(dir.join(format!("{instance}.key")), server.key_pem.as_bytes()).unwrap();
         let client = authority.issue_client("root", now, LEAF_LIFE).unwrap();
         let client = KeyPair { cert: client.cert_pem, key: client.key_pem.to_string() };
-        (id(instance), Arc::new(ClientCredentials { ca: authority.cert_pem().to_owned(), client }))
+        (id(instance), Arc::new(ClientCredentials { ca: authority.cert_pem().to_owned(), client: Some(client) }))
     };
     (0..INSTANCES).map(of_one).collect()
 }
@@ -251,10 +252,15 @@ async fn watching_five_hundred_instances_costs_little() {
     }
     let (view, _follow) = View::follow(store).await.unwrap();
     let before = resident_mib();
-    let admin = LiveAdmin::new(client::Options::default());
+    let admin = ClusterClient::new(client::Options::default());
     let way = Arc::new(Way { admin, credentials, past: AtomicBool::new(true) });
     let clock = Arc::new(Rounds::default());
-    let monitor = Monitor::new(view, Arc::clone(&way) as _, Arc::clone(&clock) as _, Options::default());
+    let monitor = Monitor::new(
+        view,
+        FakeCluster::new(Arc::clone(&way) as _).clusters(),
+        Arc::clone(&clock) as _,
+        Options::default(),
+    );
     let round = async || {
         clock.0.fetch_add(1, Ordering::Relaxed);
         let began = processor_seconds();

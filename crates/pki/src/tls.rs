@@ -95,6 +95,15 @@ impl Presents<'_> {
     }
 }
 
+/// The client side of a connection without a client certificate. The server is verified as in [`Presents::client`].
+pub fn anonymous_client(authorities: &[u8]) -> Result<ClientConfig, Unusable> {
+    let trusted = Presents { authorities, certificate: &[], key: &[] }.trusted()?;
+    ClientConfig::builder_with_provider(provider())
+        .with_safe_default_protocol_versions()
+        .map(|config| config.with_root_certificates(trusted).with_no_client_auth())
+        .map_err(|error| Unusable::of(Part::Authorities)(&error))
+}
+
 fn provider() -> Arc<CryptoProvider> {
     Arc::new(ring::default_provider())
 }

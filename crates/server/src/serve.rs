@@ -17,6 +17,7 @@ use std::{
 use anyhow::{Context, Result};
 use cetcd_agent::Remote;
 use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
+use cetcd_cluster::{ClusterClient, Clusters};
 use cetcd_controller::{
     CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, World,
     backups::{BackupMetrics, Slots, StorageProbe, StoredBackups},
@@ -28,14 +29,14 @@ use cetcd_core::{
     network::Networks,
     policies::Policies,
 };
-use cetcd_etcd::{client::LiveAdmin, flags, versions::Versions};
+use cetcd_etcd::{flags, versions::Versions};
 use cetcd_gateway::{EventStreams, Gateway, Replica, SignIn};
 use cetcd_host::files::write_private;
-use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_monitor::Monitor;
 use cetcd_runtime::{Endpoints, Members, Software};
 use cetcd_runtime_process::{self as process, ProcessEndpoints, ProcessMembers};
 use cetcd_service::{
-    Accounts, AuditOptions, Limits, LiveClusters, Queues, RequestStore, Service, StoredTargets, TokioTimer,
+    Accounts, AuditOptions, Limits, MemberLogs, Queues, RequestStore, Service, StoredTargets, TokioTimer,
 };
 use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
 use prometheus_client::registry::Registry;
@@ -50,8 +51,8 @@ use crate::{
     audit_copy::AuditCopy,
     copies::Copies,
     disks,
+    hosts::Hosts,
     launcher::HostSoftware,
-    live::Live,
     metering::Meter,
     metrics,
     settings::{self, OnExpiry, RecoveryPolicy, Settings},
@@ -90,7 +91,7 @@ struct Base {
     view: Arc<View>,
     versions: Arc<Versions>,
     /// The one that knows the passwords.
-    admin: Arc<LiveAdmin>,
+    admin: Arc<ClusterClient>,
     networks: Arc<Networks>,
 }
 
@@ -132,20 +133,16 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     registry.register_collector(Box::new(metrics::Leader(Arc::clone(&world.leadership))));
     let controller_metrics = Metrics::default();
     controller_metrics.register(&mut registry);
-    let live = Arc::new(Live {
-        world: world.clone(),
-        admin: Arc::clone(&base.admin),
-        places: disks::places(&base.settings, &base.dir),
-    });
-    let members: Arc<dyn LiveMembers> = Arc::clone(&live) as _;
-    let monitor = monitor(&base, Arc::clone(&members), &mut registry);
+    let hosts = Arc::new(Hosts { world: world.clone(), places: disks::places(&base.settings, &base.dir) });
+    let monitor = monitor(&base, world.clusters(), &mut registry);
+    monitor.watch_disks(Arc::clone(&hosts) as _);
     monitor.heed(state.trouble());
     monitor.follow_leadership(Arc::clone(&world.leadership));
     registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
     let probe = storage_probe(&base, &backups);
-    let service = service(&base, (members, live), backups, &monitor, &accounts)?;
+    let service = service(&base, (world.clusters(), hosts), backups, &monitor, &accounts)?;
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -288,7 +285,7 @@ async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Ba
         sealer: state.sealer.clone(),
         store,
         view,
-        admin: Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default())),
+        admin: Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default())),
     };
     Ok((base, follow_view))
 }
@@ -324,6 +321,7 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
         members,
         endpoints,
         software,
+        reader: Arc::clone(&base.admin) as _,
         admin: Arc::clone(&base.admin) as _,
         issuer: Arc::new(issuer(settings)),
         certificates: CertificateCache::default(),
@@ -349,14 +347,14 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
 }
 
 /// What watches members, and shows in the metrics what it sees.
-fn monitor(base: &Base, members: Arc<dyn LiveMembers>, registry: &mut Registry) -> Arc<Monitor> {
+fn monitor(base: &Base, clusters: Clusters, registry: &mut Registry) -> Arc<Monitor> {
     let every = Duration::from_secs(base.settings.monitor.interval_seconds);
     let watching = cetcd_monitor::Options {
         every,
         low_disk: base.settings.monitor.low_disk(),
         ..cetcd_monitor::Options::default()
     };
-    let monitor = Monitor::new(Arc::clone(&base.view), members, Arc::clone(&base.clock), watching);
+    let monitor = Monitor::new(Arc::clone(&base.view), clusters, Arc::clone(&base.clock), watching);
     registry.register_collector(Box::new(metrics::Instances {
         view: Arc::clone(&base.view),
         monitor: Arc::clone(&monitor),
@@ -368,7 +366,7 @@ fn monitor(base: &Base, members: Arc<dyn LiveMembers>, registry: &mut Registry) 
 /// What answers requests.
 fn service(
     base: &Base,
-    (members, clusters): (Arc<dyn LiveMembers>, Arc<dyn LiveClusters>),
+    (clusters, logs): (Clusters, Arc<dyn MemberLogs>),
     backups: Arc<StoredBackups>,
     monitor: &Arc<Monitor>,
     accounts: &Arc<Accounts>,
@@ -385,8 +383,9 @@ fn service(
         regions: settings.regions.clone(),
         versions: Arc::clone(&base.versions) as _,
         images: settings.kubernetes.images.keys().rev().cloned().collect(),
-        members,
         clusters,
+        writer: Arc::clone(&base.admin) as _,
+        logs,
         storage: Arc::new(crate::storage::ForHandlers(backups)),
         key_access: settings.console.keys,
         audit: gateway_options(settings, &base.dir).audit,

@@ -4,13 +4,13 @@ use std::{path::Path, sync::Arc};
 
 use anyhow::{Context, Result};
 use cetcd_backup::{Location, ObjectStore, store};
+use cetcd_cluster::ClusterClient;
 use cetcd_controller::backups::{Backups, StorageDependencies, StoredBackups};
 use cetcd_core::{
     InstanceId,
     backup::{Finding, Snapshot},
     clock::SystemClock,
 };
-use cetcd_etcd::client::LiveAdmin;
 use cetcd_recovery::{StoreCopies, fence};
 use cetcd_service::{BackupStorage, Transferred};
 use cetcd_store::{Store, seal::Sealer};
@@ -54,7 +54,7 @@ pub fn backups(
     dir: &Path,
     store: &Arc<dyn Store>,
     sealer: &Sealer,
-    admin: Arc<LiveAdmin>,
+    reader: Arc<ClusterClient>,
 ) -> Result<StoredBackups> {
     let dir = &std::path::absolute(dir)?;
     let (location, credentials) = place(settings, dir)?;
@@ -62,7 +62,7 @@ pub fn backups(
     Ok(StoredBackups::new(StorageDependencies {
         store: Arc::clone(store),
         sealer: sealer.clone(),
-        admin,
+        reader,
         work_dir: dir.join(WORK_DIR),
         data_dir: dir.clone(),
         location,

@@ -21,6 +21,7 @@ mod dispatch;
 mod dry_run;
 mod error;
 mod handlers;
+mod member_logs;
 mod service;
 #[cfg(test)]
 mod tests;
@@ -39,12 +40,13 @@ pub use error::Error;
 pub use handlers::{
     backups::storage::{BackupStorage, Transferred},
     billing::usage::{Charging, Prices},
-    data::{clusters::LiveClusters, keys::KeyAccess},
+    data::keys::KeyAccess,
     monitoring::{
         discovery::{Discovery, StoredTargets},
         prometheus::PrometheusCatalogue,
     },
 };
+pub use member_logs::{LogError, MemberLogs};
 pub use service::{Limits, Service};
 pub use tickets::{STREAM_PATH, Tickets};
 pub use timer::{Timer, TokioTimer};

@@ -3,14 +3,15 @@
 use std::sync::Arc;
 
 use cetcd_alert::Alertmanager;
+use cetcd_cluster::{Clusters, DataWriter};
 use cetcd_core::{Entropy, EtcdVersion, network::Networks};
 use cetcd_etcd::Installer;
-use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_monitor::Monitor;
 use cetcd_store::{seal::Sealer, view::View};
 
 use crate::{
-    Accounts, AuditOptions, BackupStorage, Charging, KeyAccess, LiveClusters, PrometheusCatalogue, Queues,
-    RequestStore, Tickets, Timer,
+    Accounts, AuditOptions, BackupStorage, Charging, KeyAccess, MemberLogs, PrometheusCatalogue, Queues, RequestStore,
+    Tickets, Timer,
 };
 
 /// What an account may have.
@@ -52,10 +53,12 @@ pub struct Service {
     pub versions: Arc<dyn Installer>,
     /// The versions on offer on Kubernetes.
     pub images: Vec<EtcdVersion>,
-    /// The way to the members.
-    pub members: Arc<dyn LiveMembers>,
-    /// The way to clusters, for closer looks.
-    pub clusters: Arc<dyn LiveClusters>,
+    /// Reads from clusters.
+    pub clusters: Clusters,
+    /// Changes the keys, leases, users and roles of clusters. Every other change is the controller's.
+    pub writer: Arc<dyn DataWriter>,
+    /// Reads the logs of members.
+    pub logs: Arc<dyn MemberLogs>,
     /// Where backups are.
     pub storage: Arc<dyn BackupStorage>,
     /// What may be done with keys of instances through the API.

@@ -10,7 +10,6 @@ use cetcd_controller::{
     backups::{BackupMetrics, Slots},
 };
 use cetcd_core::{InstanceId, network::Networks, policies::Policies};
-use cetcd_etcd::ClientCredentials;
 use cetcd_store::{
     Entry, ManualClock,
     memory::MemoryStore,
@@ -106,7 +105,7 @@ pub(crate) struct State {
     /// Whether the service is set to go on without a quorum by itself.
     pub automatic_recovery: bool,
     /// What owners of instances were given, oldest first.
-    pub held: BTreeMap<InstanceId, Vec<Arc<ClientCredentials>>>,
+    pub held: BTreeMap<InstanceId, Vec<Arc<fakes::Held>>>,
 }
 
 impl Sim {
@@ -160,6 +159,7 @@ impl Sim {
             orchestrator: None,
             objects: None,
             leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
+            reader: Arc::new(fakes::SimEtcd(self.clone())),
             admin: Arc::new(fakes::SimEtcd(self.clone())),
             issuer: Arc::new(fakes::SimIssuer(self.clone())),
             certificates: CertificateCache::default(),

@@ -1,7 +1,7 @@
 //! The behaviour of every store, on a real etcd; and what only a store behind a network can meet.
 #![allow(clippy::unwrap_used, missing_docs)]
 
-#[path = "../../etcd/tests/support/skip.rs"]
+#[path = "../../cluster/tests/support/skip.rs"]
 mod skip;
 
 use std::{

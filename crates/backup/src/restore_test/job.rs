@@ -7,8 +7,9 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cetcd_cluster::{ClusterClient, ClusterReader, client};
 use cetcd_core::backup::{RestoreFindings, RestoreTest};
-use cetcd_etcd::{Binaries, EtcdOperator, LiveAdmin, SnapshotCheck, SnapshotInfo, client};
+use cetcd_etcd::{Binaries, SnapshotCheck, SnapshotInfo};
 use jiff::Timestamp;
 
 use super::{Ended, member::TestMember, ms};
@@ -82,7 +83,7 @@ async fn restore_and_ask(
         })?;
     compare("the restored database", test, found, &TAKEN_OVER)?;
 
-    let admin = LiveAdmin::new(client::Options { timeout: Duration::from_secs(10) });
+    let admin = ClusterClient::new(client::Options { timeout: Duration::from_secs(10) });
     let limit = SERVE_AT_LEAST.max(Duration::from_secs(test.bytes / BYTES_A_SECOND));
     let watch = Instant::now();
     member.serve(&admin, limit).await?;
@@ -98,13 +99,13 @@ async fn restore_and_ask(
 
 /// Asks the member that serves.
 async fn ask(
-    admin: &LiveAdmin,
+    admin: &ClusterClient,
     member: &TestMember,
     test: &RestoreTest,
     result: &mut RestoreFindings,
 ) -> Result<(), Ended> {
     // On a busy machine it may only be late.
-    let unresponsive = |error: cetcd_etcd::Error| {
+    let unresponsive = |error: cetcd_cluster::Error| {
         if error.is_retryable() {
             Ended::NotMade(error.into())
         } else {

@@ -11,12 +11,13 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target};
 use cetcd_core::{
     backup::RestoreTest,
     instance::{RunConfig, Security},
     member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
 };
-use cetcd_etcd::{ClientCredentials, EtcdAdmin, LiveAdmin, Target, command_arguments};
+use cetcd_etcd::command_arguments;
 use cetcd_pki::{Authority, LeafRequest};
 use jiff::{SignedDuration, Timestamp};
 use tokio::process::Child;
@@ -81,7 +82,7 @@ impl TestMember {
             token: "drill".to_owned(),
             certificates,
         };
-        let target = Target { instance: instance.clone(), address: client, credentials: Some(Arc::new(credentials)) };
+        let target = Target::hosted(instance.clone(), client, Some(Arc::new(credentials)));
         let program = etcd.to_owned();
         Ok(Self { place: place.to_owned(), spec, paths, program, target, child: None })
     }
@@ -103,7 +104,7 @@ impl TestMember {
     }
 
     /// Starts it, and waits until it serves.
-    pub async fn serve(&mut self, admin: &LiveAdmin, limit: Duration) -> Result<(), Ended> {
+    pub async fn serve(&mut self, admin: &ClusterClient, limit: Duration) -> Result<(), Ended> {
         let log_path = self.place.join("etcd.log");
         let starting = || format!("start {}", self.program.display());
         let log = create_private(&log_path).map_err(Error::io(starting()))?;
@@ -185,7 +186,7 @@ fn issue(now: Timestamp) -> Result<(MemberCertificates, ClientCredentials), cetc
         revoked: Vec::new(),
     };
     let client = pair(authority.issue_client("root", now, LIFE)?);
-    Ok((certificates, ClientCredentials { ca: authority.cert_pem().to_owned(), client }))
+    Ok((certificates, ClientCredentials { ca: authority.cert_pem().to_owned(), client: Some(client) }))
 }
 
 fn paths(place: &Path) -> MemberPaths {

@@ -8,8 +8,9 @@ use std::{
 
 use bytes::Bytes;
 use cetcd_backup::{About, BackupKey, Location, ObjectStore, Repository, SnapshotId, store};
+use cetcd_cluster::SnapshotStream;
 use cetcd_core::{Clock, Entropy, InstanceId};
-use cetcd_etcd::{SnapshotStream, testing::Database};
+use cetcd_etcd::testing::Database;
 use futures::StreamExt;
 use jiff::{SignedDuration, Timestamp};
 

@@ -1,31 +1,20 @@
 //! What simulated members answer, and what else a service asks that has nothing to do with their number.
 
-use std::{
-    net::SocketAddr,
-    path::{Path, PathBuf},
-    sync::Arc,
-    time::Duration,
-};
+use std::{path::PathBuf, sync::Arc};
 
 use async_trait::async_trait;
+use cetcd_cluster::{ClusterMember, Error, Target};
 use cetcd_controller::backups::{BackupError, Backups, Cause, Source, Taken};
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId,
+    EtcdVersion, Instance, InstanceId, Status,
     backup::{Contents, RestoreTestReport, Snapshot},
-    member::MemberCertificates,
     member::{LogPage, LogRange},
     observed::Serving,
     status::MemberRecord,
 };
-use cetcd_etcd::{
-    Alarm, Binaries, ClusterMember, Error, EtcdAdmin, EtcdOperator, Installer, KvHash, Login, MemberStatus,
-    SnapshotInfo, SnapshotStream, Target,
-    browse::{FoundLease, KeyPage, KeyRange},
-    edit::Edit,
-    users::{Change, Page, Part, Role, User},
-};
-use cetcd_monitor::LiveMembers;
-use cetcd_service::{BackupStorage, LiveClusters, Transferred};
+use cetcd_etcd::{Binaries, Installer};
+use cetcd_fakes::{Responses, no_response};
+use cetcd_service::{BackupStorage, LogError, MemberLogs, Transferred};
 
 use super::members::{Members, ids};
 
@@ -46,21 +35,18 @@ impl Etcd {
     pub fn new(members: Arc<Members>, metrics: String) -> Arc<Self> {
         Arc::new(Self { members, metrics })
     }
-}
 
-fn unresponsive(address: SocketAddr) -> Error {
-    Error::NotServing { address, reason: "it is simulated, and does not run".to_owned() }
-}
-
-fn nothing<T>() -> Result<T, Error> {
-    Err(Error::NoMemberToAsk)
+    /// Returns the status of the target's instance and the target's ordinal, if that member serves.
+    fn serving(&self, target: &Target) -> Result<(Arc<Status>, u32), Error> {
+        let serving = target.address().socket().and_then(|address| self.members.serving(&target.instance, address));
+        serving.ok_or_else(|| no_response(std::slice::from_ref(target)))
+    }
 }
 
 #[async_trait]
-impl EtcdAdmin for Etcd {
-    async fn probe(&self, target: &Target) -> Result<Serving, Error> {
-        let (status, ordinal) =
-            self.members.serving(&target.instance, target.address).ok_or_else(|| unresponsive(target.address))?;
+impl Responses for Etcd {
+    fn probe(&self, target: &Target) -> Result<Serving, Error> {
+        let (status, ordinal) = self.serving(target)?;
         let (cluster_id, member_id) = ids(&status, ordinal);
         Ok(Serving {
             cluster_id,
@@ -73,33 +59,13 @@ impl EtcdAdmin for Etcd {
         })
     }
 
-    async fn probe_briefly(&self, target: &Target, _longest: Duration) -> Result<Serving, Error> {
-        self.probe(target).await
-    }
-
     async fn metrics(&self, _: &Target) -> Result<String, Error> {
         Ok(self.metrics.clone())
     }
 
-    async fn serves_peers(&self, _: SocketAddr, _: &MemberCertificates, _: Duration) -> bool {
-        true
-    }
-
-    async fn have_passed_on(&self, _: &[Target], _: Duration) -> bool {
-        true
-    }
-
-    fn forget(&self, _: &InstanceId) {}
-}
-
-#[async_trait]
-impl EtcdOperator for Etcd {
-    fn log_in_with(&self, _: &InstanceId, _: &[&str]) {}
-
-    async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>, Error> {
+    fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>, Error> {
         let target = through.first().ok_or(Error::NoMemberToAsk)?;
-        let (status, _) =
-            self.members.serving(&target.instance, target.address).ok_or_else(|| unresponsive(target.address))?;
+        let (status, _) = self.serving(target)?;
         let member = |record: &MemberRecord| ClusterMember {
             id: ids(&status, record.ordinal).1,
             name: target.instance.member_name(record.ordinal),
@@ -109,131 +75,20 @@ impl EtcdOperator for Etcd {
         Ok(status.members.iter().map(member).collect())
     }
 
-    async fn known_members(&self, target: &Target) -> Result<Vec<ClusterMember>, Error> {
-        self.members(std::slice::from_ref(target)).await
-    }
-
-    async fn add_member(&self, _: &[Target], _: &str, _: bool) -> Result<u64, Error> {
-        nothing()
-    }
-
-    async fn promote_member(&self, _: &[Target], _: u64) -> Result<bool, Error> {
-        nothing()
-    }
-
-    async fn remove_member(&self, _: &[Target], _: u64) -> Result<(), Error> {
-        nothing()
-    }
-
-    async fn update_member(&self, _: &[Target], _: u64, _: &str) -> Result<(), Error> {
-        nothing()
-    }
-
-    async fn move_leader(&self, leader: &Target, to: u64) -> Result<(), Error> {
+    fn move_leader(&self, leader: &Target, to: u64) -> Result<(), Error> {
         self.members.set_leader(&leader.instance, to);
         Ok(())
     }
 
-    async fn age_log(&self, _: &[Target], _: u64) -> Result<(), Error> {
-        Ok(())
-    }
-
-    async fn alarms(&self, _: &[Target]) -> Result<Vec<Alarm>, Error> {
-        Ok(Vec::new())
-    }
-
-    async fn disarm(&self, _: &[Target], _: &Alarm) -> Result<(), Error> {
-        Ok(())
-    }
-
-    async fn compact(&self, _: &[Target], _: i64) -> Result<(), Error> {
-        Ok(())
-    }
-
-    async fn defragment(&self, _: &Target) -> Result<(), Error> {
-        Ok(())
-    }
-
-    async fn hash_kv(&self, _: &Target, _: i64) -> Result<KvHash, Error> {
-        nothing()
-    }
-
-    async fn status(&self, _: &Target) -> Result<MemberStatus, Error> {
-        nothing()
-    }
-
-    async fn auth_enabled(&self, _: &[Target]) -> Result<bool, Error> {
+    fn auth_enabled(&self, _: &[Target]) -> Result<bool, Error> {
         Ok(false)
     }
-
-    async fn is_password(&self, _: &[Target], _: &Login) -> Result<Option<bool>, Error> {
-        Ok(None)
-    }
-
-    async fn enable_auth(&self, _: &[Target], _: &str) -> Result<(), Error> {
-        nothing()
-    }
-
-    async fn disable_auth(&self, _: &[Target]) -> Result<(), Error> {
-        nothing()
-    }
-
-    async fn set_root_password(&self, _: &[Target], _: &str) -> Result<(), Error> {
-        nothing()
-    }
-
-    async fn snapshot(&self, _: &Target, _: Option<&Login>) -> Result<SnapshotStream, Error> {
-        nothing()
-    }
-
-    async fn snapshot_to_file(&self, _: &Target, _: &Path) -> Result<SnapshotInfo, Error> {
-        nothing()
-    }
 }
 
 #[async_trait]
-impl LiveMembers for Etcd {
-    async fn metrics(&self, _: &Instance, _: &MemberRecord) -> Result<String, String> {
-        Ok(self.metrics.clone())
-    }
-}
-
-#[async_trait]
-impl LiveClusters for Etcd {
-    async fn log(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, String> {
+impl MemberLogs for Etcd {
+    async fn read(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, LogError> {
         Ok(LogPage::default())
-    }
-
-    async fn status(&self, _: &Instance, _: &MemberRecord) -> Result<MemberStatus, String> {
-        Err("it is simulated".to_owned())
-    }
-
-    async fn auth_enabled(&self, _: &Instance, _: &[MemberRecord]) -> Result<bool, String> {
-        Ok(false)
-    }
-
-    async fn keys(&self, _: &Instance, _: &[MemberRecord], _: &KeyRange) -> Result<KeyPage, String> {
-        Err("it is simulated".to_owned())
-    }
-
-    async fn leases(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<FoundLease>, String> {
-        Err("it is simulated".to_owned())
-    }
-
-    async fn edit(&self, _: &Instance, _: &[MemberRecord], _: &Edit) -> Result<bool, Error> {
-        nothing()
-    }
-
-    async fn users(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<User>, String> {
-        Err("it is simulated".to_owned())
-    }
-
-    async fn roles(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<Role>, String> {
-        Err("it is simulated".to_owned())
-    }
-
-    async fn change_users(&self, _: &Instance, _: &[MemberRecord], _: &Change) -> Result<(), Error> {
-        nothing()
     }
 }
 
@@ -246,8 +101,8 @@ impl Installer for Versions {
         Some(Binaries { etcd: "etcd".into(), etcdctl: None, etcdutl: None })
     }
 
-    async fn install(&self, version: &EtcdVersion) -> Result<Binaries, Error> {
-        Err(Error::NeverOffered { version: version.clone(), why: "it is simulated" })
+    async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
+        Err(cetcd_etcd::Error::NeverOffered { version: version.clone(), why: "it is simulated" })
     }
 
     fn installed(&self) -> Vec<EtcdVersion> {

@@ -14,6 +14,7 @@ use cetcd_controller::{
     backups::{BackupMetrics, Slots},
 };
 use cetcd_core::{Entropy, InstanceId, clock::SystemClock, network::Networks, policies::Policies};
+use cetcd_fakes::FakeCluster;
 use cetcd_gateway::Gateway;
 use cetcd_monitor::Monitor;
 use cetcd_service::{
@@ -76,6 +77,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
     let (view, follow) = View::follow(Arc::clone(&store)).await?;
     let members = Members::new(Arc::clone(&view), copies::kept(dir)?);
     let etcd = Etcd::new(Arc::clone(&members), metrics_text());
+    let cluster = FakeCluster::new(Arc::clone(&etcd) as _);
     let clock = Arc::new(SystemClock);
     let world = World {
         store: Arc::clone(&store),
@@ -86,7 +88,8 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         orchestrator: None,
         objects: None,
         leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
-        admin: Arc::clone(&etcd) as _,
+        reader: Arc::clone(&cluster) as _,
+        admin: Arc::clone(&cluster) as _,
         issuer: Arc::new(PkiIssuer::default()),
         certificates: CertificateCache::default(),
         clock: Arc::clone(&clock) as _,
@@ -100,12 +103,8 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         policies: Policies { quarantine_retention: SignedDuration::from_hours(24), ..Policies::default() },
         confirms_loss: true,
     };
-    let monitor = Monitor::new(
-        Arc::clone(&view),
-        Arc::clone(&etcd) as _,
-        Arc::clone(&clock) as _,
-        cetcd_monitor::Options::default(),
-    );
+    let monitor =
+        Monitor::new(Arc::clone(&view), cluster.clusters(), Arc::clone(&clock) as _, cetcd_monitor::Options::default());
     let service = Service {
         accounts: Arc::clone(&accounts),
         store: RequestStore::new(Arc::clone(&store)),
@@ -117,8 +116,9 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         regions: vec![REGION.to_owned()],
         versions: Arc::new(Versions),
         images: Vec::new(),
-        members: Arc::clone(&etcd) as _,
-        clusters: Arc::clone(&etcd) as _,
+        clusters: cluster.clusters(),
+        writer: cluster,
+        logs: etcd,
         storage: Arc::new(Storage),
         key_access: cetcd_service::KeyAccess::Off,
         audit: None,

@@ -7,8 +7,8 @@ use std::{
 };
 
 use anyhow::{Context, Result, ensure};
+use cetcd_cluster::ClusterClient;
 use cetcd_core::{Clock, clock::SystemClock};
-use cetcd_etcd::client::LiveAdmin;
 use cetcd_recovery::StoreCopies;
 use cetcd_store::{
     seal::{MasterKey, Sealer},
@@ -114,7 +114,7 @@ async fn reseal_storage(dir: &Path, settings: &Settings) -> Result<()> {
     let copies = Copies::new(&state, dir, storage::storage(settings, dir)?).await?;
     copies.upload_all().await?;
     copies.audit().reseal(&old, &state.sealer).await?;
-    let admin = Arc::new(LiveAdmin::new(cetcd_etcd::client::Options::default()));
+    let admin = Arc::new(ClusterClient::new(cetcd_cluster::client::Options::default()));
     for failure in storage::backups(settings, dir, &state.store, &state.sealer, admin)?.reseal_keys(&old).await? {
         inform!(
             "warning: cannot re-encrypt the backup keys in {failure}. The service can still read those backups, but \

@@ -2,11 +2,11 @@
 
 use std::sync::Arc;
 
+use cetcd_cluster::{AlarmKind, must_age};
 use cetcd_core::{
     backup::{Origin, Snapshot, bucket_for_requests},
     status::{Relief, UpgradeSnapshot, UpgradeState},
 };
-use cetcd_etcd::{must_age, operator::AlarmKind};
 use cetcd_store::records::{self, Record};
 
 use super::{Subject, required, write_status};

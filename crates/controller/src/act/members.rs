@@ -57,7 +57,7 @@ pub(super) async fn promote(world: &World, subject: &Subject<'_>, ordinal: u32, 
 pub(super) async fn remove(world: &World, subject: &Subject<'_>, ordinal: u32, id: u64) -> Result<()> {
     let mut through = subject.targets();
     if let Some(leaving) = subject.status.value.member(ordinal).filter(|_| through.len() > 1) {
-        through.retain(|target| target.address != leaving.client);
+        through.retain(|target| target.address().socket() != Some(leaving.client));
     }
     let peers = subject.observed.membership.as_deref().unwrap_or_default();
     let voters = peers.iter().filter(|peer| !peer.learner).count();

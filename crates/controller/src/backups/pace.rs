@@ -3,8 +3,8 @@
 
 use std::{collections::VecDeque, convert::Infallible, time::Duration};
 
+use cetcd_cluster::{ClusterReader, Pace, Target};
 use cetcd_core::backup::Origin;
-use cetcd_etcd::{Pace, admin::Target, operator::EtcdOperator};
 
 /// Bytes a second for each core while clients write. Their tail latency grows with this rate.
 /// See `docs/design/backups.md#throttling`.
@@ -36,14 +36,14 @@ fn is_waited_for(origin: &Origin) -> bool {
 }
 
 /// Observes again and again whether a client writes, and sets the pace by that.
-pub(super) async fn follow(admin: &dyn EtcdOperator, member: &Target, origin: &Origin, pace: &Pace) -> Infallible {
+pub(super) async fn follow(reader: &dyn ClusterReader, member: &Target, origin: &Origin, pace: &Pace) -> Infallible {
     if is_waited_for(origin) {
         return std::future::pending().await;
     }
     let mut samples = Samples::default();
     loop {
         // One that does not answer is busy with something.
-        let busy = match admin.status(member).await {
+        let busy = match reader.status(member).await {
             Ok(status) => samples.saw(status.raft_index),
             Err(_) => true,
         };

@@ -12,11 +12,11 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_backup::{About, Location, Manifest, ObjectStore, Progress, SnapshotId, jobs, store::Credentials};
+use cetcd_cluster::ClusterReader;
 use cetcd_core::{
     Clock, Entropy, InstanceId,
     backup::{Contents, Finding, Origin, RestoreTestReport, Snapshot, SnapshotState, is_bucket_name, location},
 };
-use cetcd_etcd::operator::EtcdOperator;
 use cetcd_runtime::Software;
 use cetcd_store::{Store, seal::Sealer};
 use jiff::{SignedDuration, Timestamp};
@@ -51,7 +51,7 @@ pub struct StorageDependencies {
     /// What they are sealed with.
     pub sealer: Sealer,
     /// Gives snapshots.
-    pub admin: Arc<dyn EtcdOperator>,
+    pub reader: Arc<dyn ClusterReader>,
     /// Where plain snapshots are while they are restored or tested: on the disk of the members' data.
     pub work_dir: PathBuf,
     /// The service's data directory, as an absolute path. Backups are in it until `backup.url` is set.
@@ -189,12 +189,13 @@ impl StoredBackups {
         };
         let progress = self.moving.begin(&snapshot.object);
         progress.expect(from.database_bytes);
-        let (admin, origin) = (self.dependencies.admin.as_ref(), &snapshot.origin);
+        let (reader, origin) = (self.dependencies.reader.as_ref(), &snapshot.origin);
         let held_back = pace::to_begin_with(origin);
-        let stream = admin.snapshot(&from.target, from.login.as_ref()).await.map_err(of_etcd)?.paced(held_back.clone());
+        let stream =
+            reader.snapshot(&from.target, from.login.as_ref()).await.map_err(of_etcd)?.paced(held_back.clone());
         let manifest = tokio::select! {
             created = place.repository.create(&key, about, stream, &progress) => created?,
-            never = pace::follow(admin, &from.target, origin, &held_back) => match never {},
+            never = pace::follow(reader, &from.target, origin, &held_back) => match never {},
         };
         Ok(contents(&manifest))
     }
@@ -414,7 +415,7 @@ async fn make_private_dir(path: &Path) -> Result<(), BackupError> {
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "it is what map_err gives")]
-fn of_etcd(error: cetcd_etcd::Error) -> BackupError {
+fn of_etcd(error: cetcd_cluster::Error) -> BackupError {
     BackupError { reason: error.to_string(), cause: Cause::Passing }
 }
 

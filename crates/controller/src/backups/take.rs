@@ -1,5 +1,6 @@
 //! Taking one snapshot, from the record that says so to the record that says it is there.
 
+use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status, Task,
     backup::{Origin, Outline, Snapshot, SnapshotState},
@@ -8,7 +9,6 @@ use cetcd_core::{
     plan::serves,
     reason::Fact,
 };
-use cetcd_etcd::{Login, Target};
 use cetcd_store::{
     Compare, Txn, events,
     records::{self, Record},
@@ -106,7 +106,7 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
     let password = std::str::from_utf8(&password).unwrap_or_default();
     let login = Login { user: user.clone(), password: Zeroizing::new(password.to_owned()) };
     // Where that is not reported, the snapshot itself shows whether it is let in.
-    if let Ok(Some(false)) = world.admin.is_password(std::slice::from_ref(member), &login).await {
+    if let Ok(Some(false)) = world.reader.is_password(std::slice::from_ref(member), &login).await {
         let way_out = match snapshot.policy() {
             Some(policy) => format!("set the correct ones in the policy `{policy}` with ModifyEtcdSnapshotPolicy"),
             None => "take another snapshot with the correct ones".to_owned(),
@@ -119,7 +119,7 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
     }
     // Beside those that are known: another may be root's by the time of the next question.
     let known = records::root_passwords(world.store.as_ref(), &world.sealer, id).await?.value;
-    world.admin.log_in_with(id, &[&[password], known.newest_first().as_slice()].concat());
+    world.reader.log_in_with(id, &[&[password], known.newest_first().as_slice()].concat());
     Ok(Ok(None))
 }
 

@@ -1,11 +1,11 @@
 //! What the members hold, while the alarm CORRUPT is raised.
 
+use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, Status,
     observed::{KeysHash, ObservedMember},
     plan::serves,
 };
-use cetcd_etcd::admin::Target;
 use futures::future::join_all;
 
 use super::target;
@@ -36,16 +36,16 @@ pub(super) async fn observe(
 
 async fn ask(world: &World, targets: &[(u32, Target)]) -> Vec<KeysHash> {
     let said = join_all(targets.iter().map(|(ordinal, target)| async move {
-        let said = world.admin.status(target).await.ok()?;
+        let said = world.reader.status(target).await.ok()?;
         Some((*ordinal, target, said))
     }))
     .await;
     let said: Vec<_> = said.into_iter().flatten().collect();
     let Some(at) = said.iter().map(|(_, _, said)| said.revision).min() else { return Vec::new() };
     let hashes = said.into_iter().map(|(ordinal, target, said)| async move {
-        let found = world.admin.hash_kv(target, at).await.ok()?;
+        let found = world.reader.hash_kv(target, at).await.ok()?;
         // A revision belongs to an index only where both stood still: a member names them one after the other.
-        let later = world.admin.status(target).await.ok()?;
+        let later = world.reader.status(target).await.ok()?;
         let still = (later.revision, later.applied_index) == (said.revision, said.applied_index);
         Some(KeysHash {
             ordinal,

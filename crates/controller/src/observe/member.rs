@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, Status,
     certificates::OnDisk,
@@ -9,7 +10,6 @@ use cetcd_core::{
     presence::{Doubt, Presence},
     starts::End,
 };
-use cetcd_etcd::admin::Target;
 use cetcd_runtime::MemberView;
 
 use super::{is_not_root, target};
@@ -98,6 +98,6 @@ pub(super) async fn observe(
     (seen, refused)
 }
 
-async fn probe(world: &World, target: &Target, is_urgent: bool) -> Result<Serving, cetcd_etcd::Error> {
-    if is_urgent { world.admin.probe_briefly(target, DURING_ELECTION).await } else { world.admin.probe(target).await }
+async fn probe(world: &World, target: &Target, is_urgent: bool) -> Result<Serving, cetcd_cluster::Error> {
+    if is_urgent { world.reader.probe_briefly(target, DURING_ELECTION).await } else { world.reader.probe(target).await }
 }

@@ -8,7 +8,7 @@ use cetcd_api::{
     },
     structures::EtcdPermission,
 };
-use cetcd_etcd::users::Change;
+use cetcd_cluster::users::Change;
 
 use super::*;
 

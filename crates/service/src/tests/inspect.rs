@@ -10,19 +10,22 @@ use cetcd_api::{
     values::StepState,
 };
 
-use cetcd_core::member::{LogPage, LogRange};
-use cetcd_etcd::{
-    MemberStatus,
-    browse::{FoundKey, FoundLease, KeyPage, KeyRange},
+use cetcd_cluster::{
+    MemberStatus, Target,
+    browse::{FoundKey, KeyPage, KeyRange},
     edit::Edit,
     users::{self as etcd_users, Change, Page, Part, Permission, Role, User},
 };
+use cetcd_core::member::{LogPage, LogRange};
+use cetcd_fakes::{Responses, no_response};
 
 use super::*;
+use crate::{LogError, MemberLogs};
 
 /// A cluster that answers what a test has said.
-#[derive(Default)]
 pub struct Clusters {
+    /// The metrics of every member, or the reason why they cannot be read.
+    pub metrics: Mutex<Result<String, String>>,
     /// How far each member is; a member without an entry, or with none, does not answer.
     applied: Mutex<Vec<Option<u64>>>,
     page: Mutex<Option<KeyPage>>,
@@ -34,20 +37,37 @@ pub struct Clusters {
     pub changed: Mutex<Vec<Change>>,
 }
 
+impl Default for Clusters {
+    fn default() -> Self {
+        Self {
+            metrics: Mutex::new(Ok(String::new())),
+            applied: Mutex::default(),
+            page: Mutex::default(),
+            auth: Mutex::default(),
+            asked: Mutex::default(),
+            edits: Mutex::default(),
+            changed: Mutex::default(),
+        }
+    }
+}
+
 #[async_trait]
-impl LiveClusters for Clusters {
-    async fn log(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, String> {
-        Ok(LogPage::default())
+impl Responses for Clusters {
+    async fn metrics(&self, target: &Target) -> cetcd_cluster::Result<String> {
+        let text = self.metrics.lock().unwrap().clone();
+        let text =
+            text.map_err(|reason| cetcd_cluster::Error::NotServing { address: target.address().clone(), reason })?;
+        Ok(text.replace("MEMBER", &format!("Of{}", ordinal(target))))
     }
 
-    async fn status(&self, _instance: &Instance, member: &MemberRecord) -> Result<MemberStatus, String> {
-        let applied = self.applied.lock().unwrap().get(member.ordinal as usize).copied().flatten();
-        let applied = applied.ok_or("silent")?;
+    fn status(&self, target: &Target) -> cetcd_cluster::Result<MemberStatus> {
+        let applied = self.applied.lock().unwrap().get(ordinal(target) as usize).copied().flatten();
+        let applied = applied.ok_or_else(|| no_response(std::slice::from_ref(target)))?;
         Ok(MemberStatus {
             cluster_id: 1,
-            member_id: member.ordinal.into(),
+            member_id: ordinal(target).into(),
             leader_id: Some(0),
-            learner: member.ordinal == 2,
+            learner: ordinal(target) == 2,
             version: "3.5.16".to_owned(),
             raft_term: 2,
             raft_index: applied,
@@ -59,49 +79,57 @@ impl LiveClusters for Clusters {
         })
     }
 
-    async fn auth_enabled(&self, _: &Instance, _: &[MemberRecord]) -> Result<bool, String> {
-        self.auth.lock().unwrap().ok_or_else(|| "silent".to_owned())
+    fn auth_enabled(&self, through: &[Target]) -> cetcd_cluster::Result<bool> {
+        self.auth.lock().unwrap().ok_or_else(|| no_response(through))
     }
 
-    async fn keys(&self, _: &Instance, through: &[MemberRecord], range: &KeyRange) -> Result<KeyPage, String> {
-        self.asked.lock().unwrap().push((through.iter().map(|member| member.ordinal).collect(), range.clone()));
-        self.page.lock().unwrap().clone().ok_or_else(|| "silent".to_owned())
+    fn keys(&self, through: &[Target], range: &KeyRange) -> cetcd_cluster::Result<KeyPage> {
+        self.asked.lock().unwrap().push((through.iter().map(ordinal).collect(), range.clone()));
+        self.page.lock().unwrap().clone().ok_or_else(|| no_response(through))
     }
 
-    async fn leases(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<FoundLease>, String> {
-        Ok(Page { items: Vec::new(), total: 0 })
-    }
-
-    async fn edit(&self, _: &Instance, _: &[MemberRecord], edit: &Edit) -> Result<bool, cetcd_etcd::Error> {
+    fn edit(&self, _: &[Target], edit: &Edit) -> cetcd_cluster::Result<bool> {
         self.edits.lock().unwrap().push(edit.clone());
         Ok(true)
     }
 
-    async fn users(&self, _: &Instance, _: &[MemberRecord], part: Part) -> Result<Page<User>, String> {
+    fn users(&self, _: &[Target], part: Part) -> cetcd_cluster::Result<Page<User>> {
         let user = User { name: "app".to_owned(), roles: vec!["app".to_owned()] };
         Ok(Page { items: [user].into_iter().skip(part.offset).take(part.limit).collect(), total: 1 })
     }
 
-    async fn roles(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<Role>, String> {
+    fn roles(&self, _: &[Target], _: Part) -> cetcd_cluster::Result<Page<Role>> {
         let app = Permission { access: etcd_users::Access::Read, from: b"/app/".to_vec(), to: b"/app0".to_vec() };
         Ok(Page { items: vec![Role { name: "app".to_owned(), permissions: vec![app] }], total: 1 })
     }
 
     /// There is one role, `app`.
-    async fn change_users(&self, _: &Instance, _: &[MemberRecord], change: &Change) -> Result<(), cetcd_etcd::Error> {
+    fn change_users(&self, _: &[Target], change: &Change) -> cetcd_cluster::Result<()> {
         let roles = match change {
             Change::SetUser(user) => user.roles.clone().unwrap_or_default(),
             Change::Check(roles) => roles.clone(),
             _ => Vec::new(),
         };
         if let Some(name) = roles.into_iter().find(|role| role != "app") {
-            return Err(cetcd_etcd::Error::NoSuchRole { name });
+            return Err(cetcd_cluster::Error::NoSuchRole { name });
         }
         if !matches!(change, Change::Check(_)) {
             self.changed.lock().unwrap().push(change.clone());
         }
         Ok(())
     }
+}
+
+#[async_trait]
+impl MemberLogs for Clusters {
+    async fn read(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, LogError> {
+        Ok(LogPage::default())
+    }
+}
+
+/// Returns the ordinal of a member from the address that [`running`] gives it.
+fn ordinal(target: &Target) -> u32 {
+    target.address().host().parse::<Ipv4Addr>().unwrap().octets()[3].saturating_sub(1).into()
 }
 
 fn key(key: &[u8], value: &[u8]) -> FoundKey {

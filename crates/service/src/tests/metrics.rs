@@ -26,7 +26,7 @@ async fn watched(bench: &Bench, seconds: &[i64]) -> InstanceId {
     bench.set_status(&id, &status).await;
     for second in seconds {
         bench.clock.0.store(*second, Ordering::Relaxed);
-        *bench.metrics.lock().unwrap() = Ok(format!("etcd_mvcc_db_total_size_in_bytes {second}\n"));
+        *bench.clusters.metrics.lock().unwrap() = Ok(format!("etcd_mvcc_db_total_size_in_bytes {second}\n"));
         bench.service.monitor.scrape_all().await;
     }
     id
@@ -81,7 +81,7 @@ async fn members_whose_metrics_cannot_be_read_for_a_minute_are_a_matter_of_healt
         bench.ask::<DescribeEtcdHealth>(request).await.unwrap()
     };
     assert!(health().await.healthy);
-    *bench.metrics.lock().unwrap() = Err("refused".to_owned());
+    *bench.clusters.metrics.lock().unwrap() = Err("refused".to_owned());
     bench.clock.0.store(90, Ordering::Relaxed);
     bench.service.monitor.scrape_all().await;
     let answer = health().await;

@@ -72,12 +72,13 @@ use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
 use cetcd_etcd::{Binaries, Installer};
-use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_fakes::FakeCluster;
+use cetcd_monitor::Monitor;
 use inspect::Clusters;
 
 use crate::{
-    Access, Accounts, BackupStorage, Context, Handler, KeyAccess, Limits, LiveClusters, PrometheusCatalogue, Queues,
-    RequestStore, Service, TokioTimer, Transferred, accounts::keys,
+    Access, Accounts, BackupStorage, Context, Handler, KeyAccess, Limits, PrometheusCatalogue, Queues, RequestStore,
+    Service, TokioTimer, Transferred, accounts::keys,
 };
 
 pub const ACCOUNT: &str = "100000000001";
@@ -88,7 +89,6 @@ pub struct Bench {
     pub service: Service,
     pub store: Arc<Racing>,
     pub sealer: Sealer,
-    pub metrics: Arc<Mutex<Result<String, String>>>,
     pub clusters: Arc<Clusters>,
     /// What moves, by object or restore.
     pub transfers: Arc<Mutex<HashMap<String, Transferred>>>,
@@ -120,10 +120,10 @@ impl Bench {
         let store = Arc::new(Racing::default());
         let (view, follow) = View::follow(Arc::clone(&store) as Arc<dyn Store>).await.unwrap();
         let sealer = Sealer::new(&MasterKey::from_bytes([7; 32]));
-        let metrics = Arc::new(Mutex::new(Ok(String::new())));
         let numbers = Arc::new(Numbers::default());
         let clock = Arc::new(ByHand::default());
         let clusters = Arc::new(Clusters::default());
+        let cluster = FakeCluster::new(Arc::clone(&clusters) as _);
         let transfers: Arc<Mutex<HashMap<String, Transferred>>> = Arc::default();
         keys::ensure_root(store.as_ref(), &Numbers::starting_at(1 << 40), &sealer, at(0)).await.unwrap();
         let accounts = Accounts::open(Arc::clone(&store) as Arc<dyn Store>, sealer.clone(), CancellationToken::new());
@@ -140,12 +140,13 @@ impl Bench {
             versions: Arc::new(Versions),
             monitor: Monitor::new(
                 Arc::clone(&view),
-                Arc::new(Answering(Arc::clone(&metrics))),
+                cluster.clusters(),
                 Arc::clone(&clock) as Arc<dyn Clock>,
                 cetcd_monitor::Options::default(),
             ),
-            members: Arc::new(Answering(Arc::clone(&metrics))),
-            clusters: Arc::clone(&clusters) as Arc<dyn LiveClusters>,
+            clusters: cluster.clusters(),
+            writer: cluster,
+            logs: Arc::clone(&clusters) as _,
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
             storage: Arc::new(Storage { snapshots: Vec::new(), transfers: Arc::clone(&transfers) }),
@@ -158,7 +159,7 @@ impl Bench {
             prometheus,
             queues: Queues::default(),
         };
-        Self { service, store, sealer, metrics, clusters, transfers, numbers, clock, following: tokio::spawn(follow) }
+        Self { service, store, sealer, clusters, transfers, numbers, clock, following: tokio::spawn(follow) }
     }
 
     /// Asks as the usual caller.
@@ -372,16 +373,6 @@ impl Installer for Versions {
 
     fn available(&self) -> Vec<EtcdVersion> {
         vec![EtcdVersion::new(3, 4, 23), EtcdVersion::new(3, 5, 16), EtcdVersion::new(3, 5, 16)]
-    }
-}
-
-struct Answering(Arc<Mutex<Result<String, String>>>);
-
-#[async_trait]
-impl LiveMembers for Answering {
-    async fn metrics(&self, _instance: &Instance, member: &MemberRecord) -> Result<String, String> {
-        let text = self.0.lock().unwrap().clone()?;
-        Ok(text.replace("MEMBER", &format!("Of{}", member.ordinal)))
     }
 }
 

@@ -14,7 +14,7 @@ async fn with_methods(methods: &[&str]) -> (Bench, InstanceId) {
     let id = bench.made().await;
     bench.set_status(&id, &running(3)).await;
     let lines = methods.iter().map(|method| format!("grpc_server_started_total{{grpc_method=\"{method}\"}} 0\n"));
-    *bench.metrics.lock().unwrap() = Ok(lines.collect());
+    *bench.clusters.metrics.lock().unwrap() = Ok(lines.collect());
     (bench, id)
 }
 
@@ -62,7 +62,7 @@ async fn before_placement_no_pod_is_a_member() {
 #[tokio::test]
 async fn a_member_that_does_not_answer_is_unavailable_for_now() {
     let (bench, id) = with_methods(&[]).await;
-    *bench.metrics.lock().unwrap() = Err("connection refused at /secret/path".to_owned());
+    *bench.clusters.metrics.lock().unwrap() = Err("connection refused at /secret/path".to_owned());
     let pod = id.member_name(0);
     let error = bench.ask::<DescribeRPCMethodList>(request(&id, &pod)).await.unwrap_err();
     assert!(error.is_retryable());

@@ -65,7 +65,8 @@ impl Backups for SimBackups {
             if let Some(contents) = stored.and_then(|stored| stored.contents.clone()) {
                 return Ok(Taken { contents, location: location.to_owned() });
             }
-            let refused = |error: cetcd_etcd::Error| BackupError { reason: error.to_string(), cause: Cause::Passing };
+            let refused =
+                |error: cetcd_cluster::Error| BackupError { reason: error.to_string(), cause: Cause::Passing };
             let (_, data) = SimEtcd::serving(state, &from.target).map_err(refused)?;
             let contents = Contents {
                 version: EtcdVersion::new(3, 5, 16),

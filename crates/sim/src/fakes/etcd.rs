@@ -1,15 +1,19 @@
 //! Asking and operating simulated members.
 
-use std::{net::SocketAddr, path::Path, time::Duration};
+use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
+use cetcd_cluster::{
+    Alarm, AlarmKind, ClusterAdmin, ClusterMember, ClusterReader, Error, KvHash, Login, MemberStatus, Result,
+    SnapshotStream, Target,
+    browse::{FoundLease, KeyPage, KeyRange},
+    users::{Page, Part, Role, User},
+};
 use cetcd_core::{
     EtcdVersion, InstanceId, member::MemberCertificates, observed::Serving, quorum::quorum, slots::slots,
 };
-use cetcd_etcd::{
-    Alarm, AlarmKind, ClusterMember, Error, EtcdAdmin, EtcdOperator, KvHash, Login, MemberStatus, Result, SnapshotInfo,
-    SnapshotStream, Target, testing::Database,
-};
+use cetcd_etcd::testing::Database;
+use cetcd_fakes::no_response;
 use futures::StreamExt;
 
 use crate::{
@@ -33,12 +37,12 @@ const LARGE: u64 = 64 * 1024 * 1024 * 1024;
 
 impl SimEtcd {
     fn unresponsive(target: &Target, reason: &str) -> Error {
-        Error::NotServing { address: target.address, reason: reason.to_owned() }
+        Error::NotServing { address: target.address().clone(), reason: reason.to_owned() }
     }
 
     /// The member that answers at the target's address: only one of its instance, since others have other CAs.
     fn member(state: &State, target: &Target) -> Result<u32> {
-        match state.host.at(target.address, state.now) {
+        match target.address().socket().and_then(|address| state.host.at(address, state.now)) {
             Some((id, ordinal)) if *id == target.instance => Self::let_in(state, target, ordinal),
             Some(_) => Err(Self::unresponsive(target, "its certificate is not of this instance")),
             None => Err(Self::unresponsive(target, "connection refused")),
@@ -55,7 +59,7 @@ impl SimEtcd {
         if !trusts(&client.ca, &files.server.cert, &files.server.key, now) {
             return Err(Self::unresponsive(target, "its certificate is not believed"));
         }
-        if !trusts(&launch.trusts, &client.client.cert, &client.client.key, now) {
+        if !client.client.as_ref().is_some_and(|own| trusts(&launch.trusts, &own.cert, &own.key, now)) {
             return Err(Self::unresponsive(target, "bad certificate"));
         }
         Ok(ordinal)
@@ -103,7 +107,7 @@ impl SimEtcd {
         if !cluster.auth || by_certificate || by_password {
             return Ok(());
         }
-        Err(Error::NotRoot { address: target.address, reason: "user name is empty".to_owned() })
+        Err(Error::NotRoot { address: target.address().clone(), reason: "user name is empty".to_owned() })
     }
 
     /// From some version on a member reports its status only to clients that it lets in.
@@ -202,12 +206,14 @@ fn refused(refusal: Refusal, target: &Target, id: u64) -> Error {
         Refusal::NotInSync => Error::NotInSync { id },
         Refusal::NoSuchMember => Error::NoSuchMember { id },
         Refusal::CannotLead => Error::CannotLead { id },
-        Refusal::UrlTaken => Error::Refused { address: target.address, reason: "Peer URLs already exists".to_owned() },
+        Refusal::UrlTaken => {
+            Error::Refused { address: target.address().clone(), reason: "Peer URLs already exists".to_owned() }
+        }
     }
 }
 
 #[async_trait]
-impl EtcdAdmin for SimEtcd {
+impl ClusterReader for SimEtcd {
     async fn probe(&self, target: &Target) -> Result<Serving> {
         let apply = |state: &mut State| {
             state.hold(target);
@@ -234,7 +240,7 @@ impl EtcdAdmin for SimEtcd {
             state.host.fault(&target.instance);
             Self::unresponsive(target, "no answer in time")
         };
-        self.0.effect(format!("probe {}", target.address), apply, fault).await
+        self.0.effect(format!("probe {}", target.address()), apply, fault).await
     }
 
     async fn probe_briefly(&self, target: &Target, _longest: Duration) -> Result<Serving> {
@@ -244,26 +250,13 @@ impl EtcdAdmin for SimEtcd {
     async fn metrics(&self, target: &Target) -> Result<String> {
         let apply = |state: &mut State| Self::member(state, target).map(|_| "etcd_server_has_leader 1\n".to_owned());
         let fault = |_: &mut State| Self::unresponsive(target, "no answer in time");
-        self.0.effect(format!("metrics {}", target.address), apply, fault).await
-    }
-
-    async fn serves_peers(&self, _peer: SocketAddr, _own: &MemberCertificates, _longest: Duration) -> bool {
-        // Waiting for it makes a start faster, and nothing else depends on it.
-        true
-    }
-
-    async fn have_passed_on(&self, _members: &[Target], _longest: Duration) -> bool {
-        // No client's request is on its way here.
-        true
+        self.0.effect(format!("metrics {}", target.address()), apply, fault).await
     }
 
     fn forget(&self, instance: &InstanceId) {
         self.0.state().known_passwords.remove(instance);
     }
-}
 
-#[async_trait]
-impl EtcdOperator for SimEtcd {
     fn log_in_with(&self, instance: &InstanceId, root_passwords: &[&str]) {
         let known_passwords = root_passwords.iter().map(|password| (*password).to_owned()).collect();
         self.0.state().known_passwords.insert(instance.clone(), known_passwords);
@@ -285,10 +278,109 @@ impl EtcdOperator for SimEtcd {
         .await
     }
 
+    async fn alarms(&self, through: &[Target]) -> Result<Vec<Alarm>> {
+        self.ask("alarms of", through, |state, target| {
+            let cluster = &state.host.clusters[&target.instance];
+            let full = cluster.alarms.iter().map(|id| Alarm { member_id: *id, kind: AlarmKind::NoSpace });
+            // It names no member.
+            Ok(full.chain(cluster.corrupt.then_some(Alarm { member_id: 0, kind: AlarmKind::Corrupt })).collect())
+        })
+        .await
+    }
+
+    async fn hash_kv(&self, target: &Target, revision: i64) -> Result<KvHash> {
+        self.ask("hash of a member of", std::slice::from_ref(target), |state, target| {
+            let (ordinal, data) = Self::serving(state, target)?;
+            let differs = state.host.members[&(target.instance.clone(), ordinal)].differs;
+            let held = data.index.cast_signed();
+            if revision > held {
+                return Err(Error::FutureRevision { revision });
+            }
+            let revision = if revision == 0 { held } else { revision };
+            let hash = u32::try_from(revision % i64::from(u32::MAX)).unwrap_or_default() ^ u32::from(differs);
+            Ok(KvHash { hash, compact_revision: 0, revision })
+        })
+        .await
+    }
+
+    async fn status(&self, target: &Target) -> Result<MemberStatus> {
+        self.ask_one("status of a member of", target, |state, target| {
+            let (_, data) = Self::data_of(state, target)?;
+            Self::may_know(state, target)?;
+            let cluster = &state.host.clusters[&target.instance];
+            Ok(MemberStatus {
+                cluster_id: cluster.id,
+                member_id: data.id,
+                leader_id: cluster.leader,
+                raft_term: 1,
+                raft_index: data.index.min(cluster.acknowledged),
+                applied_index: Some(data.index),
+                // What it has may be behind.
+                revision: data.index.min(cluster.acknowledged).cast_signed(),
+                database_bytes: SMALL,
+                database_bytes_in_use: Some(SMALL),
+                learner: !cluster.has_voter(data.id),
+                version: String::new(),
+                errors: Vec::new(),
+            })
+        })
+        .await
+    }
+
+    async fn auth_enabled(&self, through: &[Target]) -> Result<bool> {
+        let auth = |state: &mut State, target: &Target| Ok(state.host.clusters[&target.instance].auth);
+        self.ask_as_anybody("auth of", through, auth).await
+    }
+
+    async fn is_password(&self, _through: &[Target], _login: &Login) -> Result<Option<bool>> {
+        Ok(None)
+    }
+
+    async fn snapshot(&self, target: &Target, _login: Option<&Login>) -> Result<SnapshotStream> {
+        let bytes = self
+            .ask("stream a snapshot of a member of", std::slice::from_ref(target), |state, target| {
+                let (_, data) = Self::serving(state, target)?;
+                let revision = data.index.cast_signed().max(2);
+                Ok(Database { keys: vec![(revision, b"a".to_vec())], ..Database::default() }.snapshot())
+            })
+            .await?;
+        Ok(SnapshotStream::new(futures::stream::iter([Ok(bytes.into())]).boxed()))
+    }
+
+    // Keys, leases, users and roles are not modelled.
+    async fn keys(&self, through: &[Target], _: &KeyRange) -> Result<KeyPage> {
+        Err(no_response(through))
+    }
+
+    async fn leases(&self, through: &[Target], _: Part) -> Result<Page<FoundLease>> {
+        Err(no_response(through))
+    }
+
+    async fn users(&self, through: &[Target], _: Part) -> Result<Page<User>> {
+        Err(no_response(through))
+    }
+
+    async fn roles(&self, through: &[Target], _: Part) -> Result<Page<Role>> {
+        Err(no_response(through))
+    }
+}
+
+#[async_trait]
+impl ClusterAdmin for SimEtcd {
+    async fn serves_peers(&self, _peer: SocketAddr, _own: &MemberCertificates, _longest: Duration) -> bool {
+        // Waiting for it makes a start faster, and nothing else depends on it.
+        true
+    }
+
+    async fn have_passed_on(&self, _members: &[Target], _longest: Duration) -> bool {
+        // No client's request is on its way here.
+        true
+    }
+
     async fn add_member(&self, through: &[Target], peer_url: &str, learner: bool) -> Result<u64> {
         let peer: Option<SocketAddr> = peer_url.strip_prefix("https://").and_then(|text| text.parse().ok());
         self.ask(&format!("add {peer_url} to"), through, |state, target| {
-            let bad = || Error::Refused { address: target.address, reason: "no such URL".to_owned() };
+            let bad = || Error::Refused { address: target.address().clone(), reason: "no such URL".to_owned() };
             let peer = peer.ok_or_else(bad)?;
             let lag = state.rng.between(0, 2000).cast_signed();
             let added = state.host.add_peer(&target.instance, peer, learner, lag, state.now);
@@ -324,7 +416,7 @@ impl EtcdOperator for SimEtcd {
     async fn update_member(&self, through: &[Target], id: u64, peer_url: &str) -> Result<()> {
         let peer: Option<SocketAddr> = peer_url.strip_prefix("https://").and_then(|text| text.parse().ok());
         self.ask(&format!("look for {id:x} at {peer_url} in"), through, |state, target| {
-            let bad = || Error::Refused { address: target.address, reason: "no such URL".to_owned() };
+            let bad = || Error::Refused { address: target.address().clone(), reason: "no such URL".to_owned() };
             let peer = peer.ok_or_else(bad)?;
             let (instance, now) = (&target.instance, state.now);
             // Where a person did so before, there is nothing left to lose.
@@ -341,19 +433,9 @@ impl EtcdOperator for SimEtcd {
         self.ask(&format!("let {to:x} lead"), std::slice::from_ref(leader), |state, target| {
             let (_, data) = Self::serving(state, target)?;
             if state.host.clusters[&target.instance].leader != Some(data.id) {
-                return Err(Error::NotLeader { address: target.address });
+                return Err(Error::NotLeader { address: target.address().clone() });
             }
             state.host.move_leader(&target.instance, to, state.now).map_err(|refusal| refused(refusal, target, to))
-        })
-        .await
-    }
-
-    async fn alarms(&self, through: &[Target]) -> Result<Vec<Alarm>> {
-        self.ask("alarms of", through, |state, target| {
-            let cluster = &state.host.clusters[&target.instance];
-            let full = cluster.alarms.iter().map(|id| Alarm { member_id: *id, kind: AlarmKind::NoSpace });
-            // It names no member.
-            Ok(full.chain(cluster.corrupt.then_some(Alarm { member_id: 0, kind: AlarmKind::Corrupt })).collect())
         })
         .await
     }
@@ -414,54 +496,6 @@ impl EtcdOperator for SimEtcd {
         .await
     }
 
-    async fn hash_kv(&self, target: &Target, revision: i64) -> Result<KvHash> {
-        self.ask("hash of a member of", std::slice::from_ref(target), |state, target| {
-            let (ordinal, data) = Self::serving(state, target)?;
-            let differs = state.host.members[&(target.instance.clone(), ordinal)].differs;
-            let held = data.index.cast_signed();
-            if revision > held {
-                return Err(Error::FutureRevision { revision });
-            }
-            let revision = if revision == 0 { held } else { revision };
-            let hash = u32::try_from(revision % i64::from(u32::MAX)).unwrap_or_default() ^ u32::from(differs);
-            Ok(KvHash { hash, compact_revision: 0, revision })
-        })
-        .await
-    }
-
-    async fn status(&self, target: &Target) -> Result<MemberStatus> {
-        self.ask_one("status of a member of", target, |state, target| {
-            let (_, data) = Self::data_of(state, target)?;
-            Self::may_know(state, target)?;
-            let cluster = &state.host.clusters[&target.instance];
-            Ok(MemberStatus {
-                cluster_id: cluster.id,
-                member_id: data.id,
-                leader_id: cluster.leader,
-                raft_term: 1,
-                raft_index: data.index.min(cluster.acknowledged),
-                applied_index: Some(data.index),
-                // What it has may be behind.
-                revision: data.index.min(cluster.acknowledged).cast_signed(),
-                database_bytes: SMALL,
-                database_bytes_in_use: Some(SMALL),
-                learner: !cluster.has_voter(data.id),
-                version: String::new(),
-                errors: Vec::new(),
-            })
-        })
-        .await
-    }
-
-    async fn auth_enabled(&self, through: &[Target]) -> Result<bool> {
-        let auth = |state: &mut State, target: &Target| Ok(state.host.clusters[&target.instance].auth);
-        self.ask_as_anybody("auth of", through, auth).await
-    }
-
-    async fn is_password(&self, _through: &[Target], _login: &Login) -> Result<Option<bool>> {
-        Ok(None)
-    }
-
     async fn enable_auth(&self, through: &[Target], root_password: &str) -> Result<()> {
         self.ask_as_anybody("turn auth on in", through, |state, target| {
             if state.host.clusters[&target.instance].auth {
@@ -494,26 +528,6 @@ impl EtcdOperator for SimEtcd {
         .await?;
         self.remember(through, password);
         Ok(())
-    }
-
-    async fn snapshot_to_file(&self, target: &Target, _into: &Path) -> Result<SnapshotInfo> {
-        self.ask("snapshot of a member of", std::slice::from_ref(target), |state, target| {
-            let (_, data) = Self::serving(state, target)?;
-            let revision = data.index.cast_signed();
-            Ok(SnapshotInfo { bytes: SMALL, revision, total_keys: 1, ..SnapshotInfo::default() })
-        })
-        .await
-    }
-
-    async fn snapshot(&self, target: &Target, _login: Option<&Login>) -> Result<SnapshotStream> {
-        let bytes = self
-            .ask("stream a snapshot of a member of", std::slice::from_ref(target), |state, target| {
-                let (_, data) = Self::serving(state, target)?;
-                let revision = data.index.cast_signed().max(2);
-                Ok(Database { keys: vec![(revision, b"a".to_vec())], ..Database::default() }.snapshot())
-            })
-            .await?;
-        Ok(SnapshotStream::new(futures::stream::iter([Ok(bytes.into())]).boxed()))
     }
 }
 

@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
+use cetcd_cluster::Target;
 use cetcd_controller::{Error, Facts, Issue, Names, Request, Result};
 use cetcd_core::{
     InstanceId,
     certificates::Validity,
     member::{KeyPair, MemberCertificates},
 };
-use cetcd_etcd::{ClientCredentials, Target};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{Fate, Sim, sim::State};
@@ -77,13 +77,20 @@ fn of_one_authority(one: &str, other: &str) -> bool {
     Cert::read(one).map(|cert| cert.by) == Cert::read(other).map(|cert| cert.by)
 }
 
+/// The credentials that the owner of an instance was given.
+pub(crate) struct Held {
+    ca: String,
+    client: KeyPair,
+}
+
 impl State {
     /// What the control plane itself uses is what owners are given. A deposed leader may still read with older ones.
     pub(crate) fn hold(&mut self, target: &Target) {
         let Some(credentials) = target.credentials.as_ref().filter(|_| !self.gate.is_deposed) else { return };
+        let Some(client) = &credentials.client else { return };
         let held = self.held.entry(target.instance.clone()).or_default();
-        if held.last() != Some(credentials) {
-            held.push(Arc::clone(credentials));
+        if held.last().is_none_or(|last| last.ca != credentials.ca || last.client != *client) {
+            held.push(Arc::new(Held { ca: credentials.ca.clone(), client: client.clone() }));
         }
     }
 
@@ -96,7 +103,7 @@ impl State {
         let (Some(held), Some(status)) = (self.held.get(instance), self.audit.status.get(instance)) else { return };
         let Some(newest) = held.last() else { return };
         let overlaps = status.rotation.overlap_since.is_some();
-        let is_good = |one: &&Arc<ClientCredentials>| {
+        let is_good = |one: &&Arc<Held>| {
             of_one_authority(&one.client.cert, &newest.client.cert)
                 || (overlaps && trusts(&newest.ca, &one.client.cert, &one.client.key, None))
         };

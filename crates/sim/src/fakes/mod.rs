@@ -18,7 +18,7 @@ use tokio::sync::broadcast::{Receiver, Sender};
 pub(crate) use backups::{SimBackups, Stored};
 pub(crate) use endpoints::SimEndpoints;
 pub(crate) use etcd::{SimEtcd, VERSIONS};
-pub(crate) use issuer::{SimIssuer, shown, trusts};
+pub(crate) use issuer::{Held, SimIssuer, shown, trusts};
 pub(crate) use members::SimMembers;
 pub(crate) use service::{KEPT_AFTER_EXPIRY, REGION, service};
 pub(crate) use store::SimStore;

@@ -3,23 +3,19 @@
 use std::{collections::BTreeMap, sync::Arc, task::Poll, time::Duration};
 
 use async_trait::async_trait;
+use cetcd_cluster::Target;
 use cetcd_controller::{World, backups::Backups};
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
     backup::{Finding, Snapshot, TroubleKind},
     member::{LogPage, LogRange},
-    status::MemberRecord,
 };
-use cetcd_etcd::{
-    Binaries, Installer, MemberStatus,
-    browse::{FoundLease, KeyPage, KeyRange},
-    edit::Edit,
-    users::{Change, Page, Part, Role, User},
-};
-use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_etcd::{Binaries, Installer};
+use cetcd_fakes::{FakeCluster, Responses, no_response};
+use cetcd_monitor::Monitor;
 use cetcd_service::{
-    Accounts, BackupStorage, Charging, KeyAccess, Limits, LiveClusters, PrometheusCatalogue, Queues, RequestStore,
-    Service, Timer, Transferred,
+    Accounts, BackupStorage, Charging, KeyAccess, Limits, LogError, MemberLogs, PrometheusCatalogue, Queues,
+    RequestStore, Service, Timer, Transferred,
 };
 use cetcd_store::{Store, view::View};
 use futures::{FutureExt, future::BoxFuture};
@@ -40,10 +36,11 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
     let (view, follow) = View::follow(Arc::clone(&memory)).now_or_never().and_then(Result::ok).expect(NEVER_WAITS);
     let accounts = Accounts::load(memory, world.sealer.clone()).now_or_never().and_then(Result::ok).expect(NEVER_WAITS);
     let outside = Arc::new(Outside(sim.clone()));
+    let cluster = FakeCluster::new(Arc::clone(&outside) as _);
     let options = cetcd_monitor::Options::default();
     let service = Service {
         store: RequestStore::new(Arc::clone(&world.store)),
-        monitor: Monitor::new(Arc::clone(&view), Arc::clone(&outside) as _, Arc::clone(&world.clock), options),
+        monitor: Monitor::new(Arc::clone(&view), cluster.clusters(), Arc::clone(&world.clock), options),
         view,
         accounts,
         logins: Arc::new(cetcd_oidc::Providers::new(BTreeMap::new(), "")),
@@ -54,8 +51,9 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
         regions: vec![REGION.to_owned()],
         versions: Arc::clone(&outside) as _,
         images: Vec::new(),
-        members: Arc::clone(&outside) as _,
-        clusters: Arc::clone(&outside) as _,
+        clusters: cluster.clusters(),
+        writer: cluster,
+        logs: Arc::clone(&outside) as _,
         storage: outside,
         key_access: KeyAccess::Off,
         audit: None,
@@ -72,9 +70,6 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
 
 /// All that handlers reach beside the store.
 struct Outside(Sim);
-
-/// Keys, users, logs and metrics of members are not modelled.
-const NOT_SIMULATED: &str = "the simulation has no such data";
 
 #[async_trait]
 impl Timer for Outside {
@@ -122,50 +117,20 @@ impl BackupStorage for Outside {
     }
 }
 
-#[async_trait]
-impl LiveMembers for Outside {
-    async fn metrics(&self, _: &Instance, _: &MemberRecord) -> Result<String, String> {
-        Err(NOT_SIMULATED.to_owned())
+/// Keys, users and metrics of members are not modelled.
+impl Responses for Outside {
+    fn auth_enabled(&self, through: &[Target]) -> cetcd_cluster::Result<bool> {
+        let state = self.0.state();
+        let serving = |target: &Target| {
+            state.host.serving_cluster(&target.instance, state.now).and(state.host.clusters.get(&target.instance))
+        };
+        through.first().and_then(serving).map(|cluster| cluster.auth).ok_or_else(|| no_response(through))
     }
 }
 
 #[async_trait]
-impl LiveClusters for Outside {
-    async fn auth_enabled(&self, instance: &Instance, _: &[MemberRecord]) -> Result<bool, String> {
-        let state = self.0.state();
-        let serving = state.host.serving_cluster(&instance.id, state.now).and(state.host.clusters.get(&instance.id));
-        serving.map(|cluster| cluster.auth).ok_or_else(|| "no member serves".to_owned())
-    }
-
-    async fn status(&self, _: &Instance, _: &MemberRecord) -> Result<MemberStatus, String> {
-        Err(NOT_SIMULATED.to_owned())
-    }
-
-    async fn log(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, String> {
-        Err(NOT_SIMULATED.to_owned())
-    }
-
-    async fn keys(&self, _: &Instance, _: &[MemberRecord], _: &KeyRange) -> Result<KeyPage, String> {
-        Err(NOT_SIMULATED.to_owned())
-    }
-
-    async fn leases(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<FoundLease>, String> {
-        Err(NOT_SIMULATED.to_owned())
-    }
-
-    async fn users(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<User>, String> {
-        Err(NOT_SIMULATED.to_owned())
-    }
-
-    async fn roles(&self, _: &Instance, _: &[MemberRecord], _: Part) -> Result<Page<Role>, String> {
-        Err(NOT_SIMULATED.to_owned())
-    }
-
-    async fn edit(&self, _: &Instance, _: &[MemberRecord], _: &Edit) -> cetcd_etcd::Result<bool> {
-        unreachable!("{NOT_SIMULATED}")
-    }
-
-    async fn change_users(&self, _: &Instance, _: &[MemberRecord], _: &Change) -> cetcd_etcd::Result<()> {
-        unreachable!("{NOT_SIMULATED}")
+impl MemberLogs for Outside {
+    async fn read(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, LogError> {
+        Ok(LogPage::default())
     }
 }

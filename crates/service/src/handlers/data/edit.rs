@@ -8,8 +8,8 @@ use cetcd_api::{
         RevokeEtcdLeaseResponse, SetEtcdKey, SetEtcdKeyRequest, SetEtcdKeyResponse,
     },
 };
+use cetcd_cluster::{browse::KeyRange, edit::Edit};
 use cetcd_core::Instance;
-use cetcd_etcd::{browse::KeyRange, edit::Edit};
 
 use super::{
     clusters::{unconfirmed, unresponsive},
@@ -60,7 +60,7 @@ impl Service {
         if dry_run::is_under_way() {
             return Ok(());
         }
-        let done = self.clusters.edit(&instance, &self.answering(&instance.id), edit).await;
+        let done = self.writer.edit(&self.answering(&instance).await?, edit).await;
         done.map_err(|error| unconfirmed(&instance.id, &error))?.then_some(()).ok_or_else(written_meanwhile)
     }
 
@@ -68,7 +68,7 @@ impl Service {
     async fn is_as_read(&self, instance: &Instance, edit: &Edit) -> Result<bool, Error> {
         let Edit::Key { key, mod_revision, .. } = edit else { return Ok(true) };
         let range = KeyRange { values: false, ..KeyRange::one(key.clone()) };
-        let page = self.clusters.keys(instance, &self.answering(&instance.id), &range).await;
+        let page = self.clusters.reader.keys(&self.answering(instance).await?, &range).await;
         let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
         Ok(page.keys.first().map_or(0, |found| found.mod_revision) == *mod_revision)
     }

@@ -11,11 +11,11 @@ use cetcd_api::{
     },
     structures::{EtcdPermission, EtcdRole, EtcdUser},
 };
-use cetcd_core::Instance;
-use cetcd_etcd::{
+use cetcd_cluster::{
     browse::KeyRange,
     users::{Access, Change, Permission, Role, WantedUser},
 };
+use cetcd_core::Instance;
 
 use super::clusters::{part, unconfirmed, unresponsive};
 use crate::{Context, Handler, Service, dry_run};
@@ -30,10 +30,10 @@ impl Handler<DescribeEtcdUsers> for Service {
         request: DescribeEtcdUsersRequest,
     ) -> Result<DescribeEtcdUsersResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        let through = self.answering(&instance.id);
+        let through = self.answering(&instance).await?;
         let part = part(request.offset, request.limit);
-        let users = self.clusters.users(&instance, &through, part);
-        let (users, auth_enabled) = tokio::try_join!(users, self.clusters.auth_enabled(&instance, &through))
+        let users = self.clusters.reader.users(&through, part);
+        let (users, auth_enabled) = tokio::try_join!(users, self.clusters.reader.auth_enabled(&through))
             .map_err(|reason| unresponsive(&instance.id, &reason))?;
         Ok(DescribeEtcdUsersResponse {
             users: Some(users.items.into_iter().map(|user| EtcdUser { name: user.name, roles: user.roles }).collect()),
@@ -51,7 +51,7 @@ impl Handler<DescribeEtcdRoles> for Service {
     ) -> Result<DescribeEtcdRolesResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let part = part(request.offset, request.limit);
-        let roles = self.clusters.roles(&instance, &self.answering(&instance.id), part).await;
+        let roles = self.clusters.reader.roles(&self.answering(&instance).await?, part).await;
         let roles = roles.map_err(|reason| unresponsive(&instance.id, &reason))?;
         let shown =
             |role: Role| EtcdRole { name: role.name, permissions: role.permissions.iter().map(described).collect() };
@@ -130,9 +130,9 @@ impl Service {
             Change::SetUser(user) => Change::Check(user.roles.unwrap_or_default()),
             _ => Change::Check(Vec::new()),
         };
-        match self.clusters.change_users(instance, &self.answering(&instance.id), &change).await {
+        match self.writer.change_users(&self.answering(instance).await?, &change).await {
             Ok(()) => Ok(()),
-            Err(cetcd_etcd::Error::NoSuchRole { name }) => Err(Error::new(
+            Err(cetcd_cluster::Error::NoSuchRole { name }) => Err(Error::new(
                 Code::ResourceNotFound,
                 format!("The etcd role `{name}` does not exist. Create it with SetEtcdRole."),
                 format!("etcd 角色 `{name}` 不存在，请通过 SetEtcdRole 创建。"),

@@ -10,7 +10,7 @@ use cetcd_api::{
     },
     structures::{EtcdKey, EtcdLease},
 };
-use cetcd_etcd::browse::{FoundKey, FoundLease, KeyRange};
+use cetcd_cluster::browse::{FoundKey, FoundLease, KeyRange};
 use serde::Deserialize;
 
 use super::clusters::{part, unresponsive};
@@ -69,7 +69,7 @@ impl Handler<DescribeEtcdKeys> for Service {
             let limit = request.limit.and_then(|limit| u32::try_from(limit).ok()).unwrap_or(PAGE);
             KeyRange::page(request.prefix.unwrap_or_default().into_bytes(), after.as_deref(), limit)
         };
-        let page = self.clusters.keys(&instance, &self.answering(&instance.id), &range).await;
+        let page = self.clusters.reader.keys(&self.answering(&instance).await?, &range).await;
         let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
         let next = page.keys.last().filter(|_| page.more && !with_value).map(|last| BASE64_STANDARD.encode(&last.key));
         Ok(DescribeEtcdKeysResponse {
@@ -91,7 +91,7 @@ impl Handler<DescribeEtcdLeases> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         self.key_access.require(KeyAccess::Read)?;
         let part = part(request.offset, request.limit);
-        let page = self.clusters.leases(&instance, &self.answering(&instance.id), part).await;
+        let page = self.clusters.reader.leases(&self.answering(&instance).await?, part).await;
         let page = page.map_err(|reason| unresponsive(&instance.id, &reason))?;
         let shown = |lease: FoundLease| EtcdLease {
             lease: format!("{:x}", lease.id),

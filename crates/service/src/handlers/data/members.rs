@@ -5,11 +5,11 @@ use cetcd_api::{
     actions::{DescribeEtcdMembers, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse},
     structures::EtcdMemberState,
 };
+use cetcd_cluster::MemberStatus;
 use cetcd_core::{
     Instance,
     status::{MemberPhase, MemberRecord},
 };
-use cetcd_etcd::MemberStatus;
 use futures::future::join_all;
 
 use crate::{Context, Handler, Service, handlers::monitoring::health::UNKNOWN_MEMBER};
@@ -28,7 +28,7 @@ impl Handler<DescribeEtcdMembers> for Service {
         let is_out_of_date = self.is_out_of_date(&instance, context.now);
         let members = records.iter().zip(all).map(|(record, status)| {
             let status = status.inspect_err(|reason| {
-                tracing::debug!(member = record.ordinal, instance = %instance.id, reason, "a member is not responding");
+                tracing::debug!(member = record.ordinal, instance = %instance.id, %reason, "a member is not responding");
             });
             let is_unknown = is_out_of_date && status.is_err() && record.phase == MemberPhase::Running;
             let member = shown(&instance, record, status.ok().as_ref(), furthest);

@@ -27,8 +27,8 @@ impl Handler<DescribeRPCMethodList> for Service {
             .member_ordinal(pod)
             .and_then(|ordinal| status.as_ref()?.member(ordinal))
             .ok_or_else(|| not_a_member(pod, id.as_str()))?;
-        let text = self.members.metrics(&instance, member).await.map_err(|reason| {
-            tracing::warn!(member = pod, reason, "cannot read a member's metrics");
+        let text = self.clusters.metrics(&instance, member).await.map_err(|reason| {
+            tracing::warn!(member = pod, %reason, "cannot read a member's metrics");
             Error::new(
                 Code::ResourceUnavailable,
                 format!("The member `{pod}` is not responding. Try again when its status is Running."),

@@ -130,8 +130,11 @@ impl Service {
             return Some(true);
         }
         let members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
-        let asked = self.clusters.auth_enabled(instance, &members).await;
+        let asked = async {
+            self.clusters.reader.auth_enabled(&self.clusters.targets.resolve(instance, &members).await?).await
+        };
         asked
+            .await
             .inspect_err(
                 |error| tracing::debug!(instance = %instance.id, %error, "cannot determine whether etcd authentication is on"),
             )

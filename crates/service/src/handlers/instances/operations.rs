@@ -114,9 +114,9 @@ impl Handler<DescribeEtcdMemberLog> for Service {
         let ordinal = self.member(&instance.id, &request.member)?;
         let lines = request.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(DEFAULT_LINES);
         let page =
-            self.clusters.log(&instance, ordinal, LogRange { from: request.from, lines }).await.map_err(|reason| {
+            self.logs.read(&instance, ordinal, LogRange { from: request.from, lines }).await.map_err(|reason| {
                 let member = instance.id.member_name(ordinal);
-                tracing::warn!(member, reason, "cannot read a member's log");
+                tracing::warn!(member, %reason, "cannot read a member's log");
                 Error::new(
                     Code::ResourceUnavailable,
                     format!("The log of `{member}` cannot be read right now. Check the server log for the cause."),

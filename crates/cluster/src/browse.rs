@@ -1,11 +1,9 @@
 //! Reading keys and leases, bounded, for a person who looks.
 
-use std::sync::atomic::{AtomicU32, Ordering};
-
 use etcd_client::{GetOptions, KeyValue, LeaseStatus, LeaseTimeToLiveOptions};
 
 use crate::{
-    LiveAdmin, Result, Target,
+    Result,
     session::Session,
     users::{Page, Part},
 };
@@ -40,7 +38,7 @@ impl KeyRange {
 
     /// What is asked for after so many members gave no answer in time. etcd reads values even where only keys are wanted: what
     /// one could not read, the next could not either.
-    fn after(&self, tries: u32) -> Self {
+    pub(crate) fn after(&self, tries: u32) -> Self {
         let limit = self.limit.checked_shr(tries.saturating_mul(4)).unwrap_or(0);
         Self { limit: if self.limit == 0 { 0 } else { limit.max(1) }, ..self.clone() }
     }
@@ -112,26 +110,8 @@ pub struct FoundLease {
     pub keys: Vec<Vec<u8>>,
 }
 
-impl LiveAdmin {
-    /// Leases by rising ID, from the first member of `through` that answers. One that ends meanwhile is left out.
-    pub async fn leases(&self, through: &[Target], part: Part) -> Result<Page<FoundLease>> {
-        self.at_first(through, |member| async move { member.leases(part).await }).await
-    }
-
-    /// Reads keys, linearizably, from the first member of `through` that answers; fewer than the limit where their values
-    /// are so large that a whole page takes too long.
-    pub async fn keys(&self, through: &[Target], range: &KeyRange) -> Result<KeyPage> {
-        let tries = AtomicU32::new(0);
-        let ask = |member: Session| {
-            let range = range.after(tries.fetch_add(1, Ordering::Relaxed));
-            async move { member.keys(&range).await }
-        };
-        self.at_first(through, ask).await
-    }
-}
-
 impl Session {
-    async fn leases(&self, part: Part) -> Result<Page<FoundLease>> {
+    pub async fn leases(&self, part: Part) -> Result<Page<FoundLease>> {
         let all = self.ask(self.read_timeout, || async { self.client.lease_client().leases().await }).await?;
         let mut ids: Vec<i64> = all.leases().iter().map(LeaseStatus::id).collect();
         ids.sort_unstable();
@@ -158,7 +138,7 @@ impl Session {
         }))
     }
 
-    async fn keys(&self, range: &KeyRange) -> Result<KeyPage> {
+    pub async fn keys(&self, range: &KeyRange) -> Result<KeyPage> {
         let get = || async {
             let options = GetOptions::new().with_range(range.to.clone()).with_limit(i64::from(range.limit));
             let options = if range.values { options } else { options.with_keys_only() };

@@ -3,9 +3,9 @@
 //! Its texts have stayed the same since 3.3 (`api/v3rpc/rpctypes/error.go`); the gRPC codes have not. Some
 //! answers of the maintenance service carry the prefix of the inner package.
 
-use std::{error::Error as StdError, net::SocketAddr};
+use std::error::Error as StdError;
 
-use crate::Error;
+use crate::{Address, Error};
 
 /// What an answer means, whatever was asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -91,23 +91,23 @@ impl Kind {
 #[derive(Debug)]
 pub struct Failure {
     pub kind: Kind,
-    address: SocketAddr,
+    address: Address,
     reason: String,
 }
 
 impl Failure {
     /// What the client got from the member at `address`.
-    pub fn new(address: SocketAddr, error: &etcd_client::Error) -> Self {
+    pub fn new(address: &Address, error: &etcd_client::Error) -> Self {
         let kind = match error {
             etcd_client::Error::GRpcStatus(status) if status.source().is_none() => Kind::of(status.message()),
             _ => Kind::Unresponsive,
         };
-        Self { kind, address, reason: reason(error) }
+        Self { kind, address: address.clone(), reason: reason(error) }
     }
 
     /// The member at `address` did not answer, as `reason` says.
-    pub fn unresponsive(address: SocketAddr, reason: String) -> Self {
-        Self { kind: Kind::Unresponsive, address, reason }
+    pub fn unresponsive(address: &Address, reason: String) -> Self {
+        Self { kind: Kind::Unresponsive, address: address.clone(), reason }
     }
 
     /// The error, where it was about the member `id`.
@@ -192,7 +192,11 @@ mod tests {
 
     #[test]
     fn an_error_says_which_member_it_is_about() {
-        let failure = |kind| Failure { kind, address: ([127, 0, 0, 1], 2379).into(), reason: "why".to_owned() };
+        let failure = |kind| Failure {
+            kind,
+            address: std::net::SocketAddr::from(([127, 0, 0, 1], 2379)).into(),
+            reason: "why".to_owned(),
+        };
         assert!(matches!(failure(Kind::NotInSync).about_member(7), Error::NotInSync { id: 7 }));
         assert!(failure(Kind::UnsafeReconfiguration).about_member(7).is_retryable());
         assert!(!failure(Kind::Refused).about_member(7).is_retryable());

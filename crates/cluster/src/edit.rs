@@ -3,7 +3,7 @@
 use etcd_client::{Compare, CompareOp, PutOptions, Txn, TxnOp};
 
 use crate::{
-    LiveAdmin, Result, Target,
+    Result,
     session::{CHANGE_TIMEOUT, Session},
 };
 
@@ -23,21 +23,8 @@ pub enum Edit {
     Revoke(i64),
 }
 
-impl LiveAdmin {
-    /// Makes the change by the first member of `through` that answers. Answers false where the key is not as it was read.
-    pub async fn edit(&self, through: &[Target], edit: &Edit) -> Result<bool> {
-        self.at_first(through, |member| async move {
-            match edit {
-                Edit::Key { key, value, mod_revision } => member.swap(key, value.as_deref(), *mod_revision).await,
-                Edit::Revoke(lease) => member.revoke(*lease).await.map(|()| true),
-            }
-        })
-        .await
-    }
-}
-
 impl Session {
-    async fn swap(&self, key: &[u8], value: Option<&[u8]>, mod_revision: u64) -> Result<bool> {
+    pub async fn swap(&self, key: &[u8], value: Option<&[u8]>, mod_revision: u64) -> Result<bool> {
         let Ok(mod_revision) = i64::try_from(mod_revision) else { return Ok(false) };
         let swap = || async {
             // A plain put would part the key from its lease, and a lock would never end.
@@ -49,7 +36,7 @@ impl Session {
         Ok(self.ask(CHANGE_TIMEOUT, swap).await?.succeeded())
     }
 
-    async fn revoke(&self, lease: i64) -> Result<()> {
+    pub async fn revoke(&self, lease: i64) -> Result<()> {
         let revoke = || async {
             match self.client.lease_client().revoke(lease).await {
                 Err(etcd_client::Error::GRpcStatus(status)) if status.code() == tonic::Code::NotFound => Ok(()),

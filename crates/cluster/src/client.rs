@@ -3,26 +3,23 @@
 use std::{
     collections::HashMap,
     error::Error as _,
-    net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
-use async_trait::async_trait;
-use cetcd_core::{InstanceId, member::MemberCertificates, observed::Serving};
+use cetcd_core::{InstanceId, observed::Serving};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, TlsOptions};
-use futures::future::join_all;
 
 use crate::{
-    Error, Result,
-    admin::{ClientCredentials, EtcdAdmin, Target},
+    ClientCredentials, ClientUrl, Error, Result, Target,
     answers::{Failure, Kind},
     bulk::Bulk,
     metrics,
     session::Passwords,
 };
 
-/// What the certificates of all members are for.
+/// A name that the certificates of all hosted members are valid for. A connection that moves to a learner is verified
+/// against it.
 const COMMON_NAME: &str = "127.0.0.1";
 
 /// A key that is read to see whether a quorum answers. It need not exist.
@@ -46,12 +43,12 @@ impl Default for Options {
 /// Members that really run. One connection is kept for each address and use; it is replaced when the
 /// credentials change and dropped when the member does not answer.
 #[derive(Default)]
-pub struct LiveAdmin {
+pub struct ClusterClient {
     pub(crate) options: Options,
-    connections: Mutex<HashMap<(Use, SocketAddr), Connection>>,
+    connections: Mutex<HashMap<(Use, ClientUrl), Connection>>,
     pub(crate) passwords: Mutex<HashMap<InstanceId, Passwords>>,
     /// For reading metrics.
-    connectors: metrics::Connectors,
+    pub(crate) connectors: metrics::Connectors,
 }
 
 /// What a connection is for. Probes have their own, so that they are held up by nothing else, and a token
@@ -70,19 +67,19 @@ struct Connection {
     client: Client,
 }
 
-impl LiveAdmin {
+impl ClusterClient {
     /// Connects to nothing yet.
     pub fn new(options: Options) -> Self {
         Self { options, ..Self::default() }
     }
 
-    fn connections(&self) -> MutexGuard<'_, HashMap<(Use, SocketAddr), Connection>> {
+    fn connections(&self) -> MutexGuard<'_, HashMap<(Use, ClientUrl), Connection>> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The kept connection, or a new one, which connects when it is first used.
     pub(crate) async fn client(&self, target: &Target, used_for: Use) -> Result<Client, String> {
-        let key = (used_for, target.address);
+        let key = (used_for, target.url.clone());
         if let Some(kept) = self.connections().get(&key)
             && kept.instance == target.instance
             && kept.credentials == target.credentials
@@ -100,13 +97,12 @@ impl LiveAdmin {
             credentials: target.credentials.clone(),
             client: client.clone(),
         };
-        self.connections().insert((used_for, target.address), connection);
+        self.connections().insert((used_for, target.url.clone()), connection);
     }
 
     /// A connection that is not kept. Each call of an operation has its own time.
     pub(crate) async fn connect(&self, target: &Target, used_for: Use) -> Result<Client, String> {
-        // Members show certificates for their addresses.
-        self.connect_as(target, used_for, &target.address.ip().to_string()).await
+        self.connect_as(target, used_for, &target.address().host()).await
     }
 
     /// The same to a member that has to show a certificate for `name`.
@@ -117,11 +113,12 @@ impl LiveAdmin {
         if used_for == Use::Probes {
             options = options.with_timeout(self.options.timeout);
         }
-        let tls = target.credentials.as_ref().map(|credentials| {
-            TlsOptions::new()
-                .ca_certificate(Certificate::from_pem(&credentials.ca))
-                .identity(Identity::from_pem(&credentials.client.cert, &credentials.client.key))
-                .domain_name(name)
+        let tls = target.tls()?.map(|credentials| {
+            let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(&credentials.ca)).domain_name(name);
+            match &credentials.client {
+                Some(client) => tls.identity(Identity::from_pem(&client.cert, &client.key)),
+                None => tls,
+            }
         });
         if let Some(tls) = &tls {
             options = options.with_tls(tls.clone());
@@ -129,23 +126,28 @@ impl LiveAdmin {
         // What it says may quote the PEM.
         let unreadable = "cannot read the control plane's certificate, key or CA for this member";
         if used_for == Use::Snapshots {
-            let bulk = Bulk::to(url(target), tls, self.options.timeout).map_err(|_| unreadable)?;
-            let connected = Client::connect_with_balanced_channel([url(target)], Some(options), bulk).await;
+            let bulk = Bulk::to(target.url.to_string(), tls, self.options.timeout).map_err(|_| unreadable)?;
+            let connected = Client::connect_with_balanced_channel([target.url.to_string()], Some(options), bulk).await;
             return connected.map_err(|_| unreadable.to_owned());
         }
-        Client::connect([url(target)], Some(options)).await.map_err(|_| unreadable.to_owned())
+        Client::connect([target.url.to_string()], Some(options)).await.map_err(|_| unreadable.to_owned())
     }
 
     /// Drops the kept connection, so that the next one starts anew.
     pub(crate) fn drop_connection(&self, target: &Target, used_for: Use) {
-        self.connections().remove(&(used_for, target.address));
+        self.connections().remove(&(used_for, target.url.clone()));
     }
 
-    async fn ask(&self, target: &Target) -> Result<Serving> {
+    /// Drops all kept connections to the members of an instance.
+    pub(crate) fn drop_connections(&self, instance: &InstanceId) {
+        self.connections().retain(|_, connection| connection.instance != *instance);
+    }
+
+    pub(crate) async fn ask(&self, target: &Target) -> Result<Serving> {
         let client = self.client(target, Use::Probes).await.map_err(|reason| not_serving(target, reason))?;
         let failure = match self.in_time(target, status_and_read(&client)).await? {
             Ok(serving) => return Ok(serving),
-            Err(error) => Failure::new(target.address, &error),
+            Err(error) => Failure::new(target.address(), &error),
         };
         if !matches!(failure.kind, Kind::NotRoot | Kind::OldToken) {
             return Err(unwell(target, failure));
@@ -161,24 +163,23 @@ impl LiveAdmin {
             Err(failure) => return Err(unwell(target, failure)),
         };
         let answer = self.in_time(target, status_and_read(&client)).await?;
-        answer.map_err(|error| unwell(target, Failure::new(target.address, &error)))
+        answer.map_err(|error| unwell(target, Failure::new(target.address(), &error)))
     }
 
     /// A connection to a learner that lasts. A learner takes the token of any member, and gives none itself: so the
     /// connection is first one to a member that was asked before, logs in there, and is then moved.
     async fn let_in_by_another(&self, target: &Target) -> Result<Client> {
-        let others: Vec<SocketAddr> = {
+        let others: Vec<ClientUrl> = {
             let kept = self.connections();
-            let of_it =
-                kept.iter().filter(|((_, address), c)| c.instance == target.instance && *address != target.address);
-            of_it.filter(|((used_for, _), _)| *used_for == Use::Probes).map(|((_, address), _)| *address).collect()
+            let of_it = kept.iter().filter(|((_, url), c)| c.instance == target.instance && *url != target.url);
+            of_it.filter(|((used_for, _), _)| *used_for == Use::Probes).map(|((_, url), _)| url.clone()).collect()
         };
         let mut why = not_serving(
             target,
             "it is a learner, and no other member is known that can authenticate requests".to_owned(),
         );
-        for address in others {
-            let other = Target { address, ..target.clone() };
+        for url in others {
+            let other = Target { url, ..target.clone() };
             let client = self.connect_as(&other, Use::Probes, COMMON_NAME).await;
             let session = self.over(&other, client)?;
             match self.in_time(&other, session.log_in_as_user()).await {
@@ -194,10 +195,10 @@ impl LiveAdmin {
             }
             let client = session.client;
             let move_it = async {
-                client.add_endpoint(url(target)).await?;
-                client.remove_endpoint(url(&other)).await
+                client.add_endpoint(target.url.to_string()).await?;
+                client.remove_endpoint(other.url.to_string()).await
             };
-            move_it.await.map_err(|error| unwell(target, Failure::new(target.address, &error)))?;
+            move_it.await.map_err(|error| unwell(target, Failure::new(target.address(), &error)))?;
             self.keep(target, Use::Probes, &client);
             return Ok(client);
         }
@@ -224,48 +225,8 @@ impl LiveAdmin {
     }
 }
 
-fn too_slow(longest: Duration) -> String {
+pub(crate) fn too_slow(longest: Duration) -> String {
     format!("no response within {} ms", longest.as_millis())
-}
-
-#[async_trait]
-impl EtcdAdmin for LiveAdmin {
-    async fn probe(&self, target: &Target) -> Result<Serving> {
-        Box::pin(self.ask(target)).await
-    }
-
-    async fn probe_briefly(&self, target: &Target, longest: Duration) -> Result<Serving> {
-        let answer = tokio::time::timeout(longest, self.probe(target)).await;
-        answer.unwrap_or_else(|_| Err(not_serving(target, too_slow(longest))))
-    }
-
-    async fn metrics(&self, target: &Target) -> Result<String> {
-        tokio::time::timeout(self.options.timeout, metrics::get(target, &self.connectors))
-            .await
-            .unwrap_or_else(|_| Err(too_slow(self.options.timeout)))
-            .map_err(|reason| not_serving(target, reason))
-    }
-
-    async fn serves_peers(&self, peer: SocketAddr, certificates: &MemberCertificates, longest: Duration) -> bool {
-        crate::peer::serves_peers(peer, certificates, longest).await
-    }
-
-    async fn have_passed_on(&self, members: &[Target], longest: Duration) -> bool {
-        // A read takes the same way to the leader, after what came before it.
-        join_all(members.iter().map(|member| self.probe_briefly(member, longest))).await.iter().all(Result::is_ok)
-    }
-
-    fn forget(&self, instance: &InstanceId) {
-        self.connections().retain(|_, connection| connection.instance != *instance);
-        self.passwords.lock().unwrap_or_else(PoisonError::into_inner).remove(instance);
-        self.connectors.forget(instance);
-    }
-}
-
-/// Where the member serves clients.
-fn url(target: &Target) -> String {
-    let scheme = if target.credentials.is_some() { "https" } else { "http" };
-    format!("{scheme}://{}", target.address)
 }
 
 /// What the member says of itself, after a read that took a quorum.
@@ -338,6 +299,6 @@ fn unwell(target: &Target, failure: Failure) -> Error {
     }
 }
 
-fn not_serving(target: &Target, reason: String) -> Error {
-    Error::NotServing { address: target.address, reason }
+pub(crate) fn not_serving(target: &Target, reason: String) -> Error {
+    Error::NotServing { address: target.address().clone(), reason }
 }

@@ -8,7 +8,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use zeroize::Zeroizing;
 
 use crate::{
-    Error, LiveAdmin, Result, Target,
+    Error, Result,
     answers::{Failure, Kind},
     session::{CHANGE_TIMEOUT, Session},
 };
@@ -139,33 +139,6 @@ impl Part {
     }
 }
 
-impl LiveAdmin {
-    /// Users with their roles, from the first member of `through` that answers.
-    pub async fn users(&self, through: &[Target], part: Part) -> Result<Page<User>> {
-        self.at_first(through, |member| async move { member.users(part).await }).await
-    }
-
-    /// Roles with what they allow, from the first member of `through` that answers.
-    pub async fn roles(&self, through: &[Target], part: Part) -> Result<Page<Role>> {
-        self.at_first(through, |member| async move { member.roles(part).await }).await
-    }
-
-    /// Does it by the first member of `through` that answers. [`Error::NoSuchRole`] where a user is to have a role that does
-    /// not exist; nothing was changed then.
-    pub async fn change_users(&self, through: &[Target], change: &Change) -> Result<()> {
-        self.at_first(through, |member| async move {
-            match change {
-                Change::SetUser(user) => member.set_user(user).await,
-                Change::DeleteUser(name) => member.delete_user(name).await,
-                Change::SetRole(role) => member.set_role(role).await,
-                Change::DeleteRole(name) => member.delete_role(name).await,
-                Change::Check(roles) => member.require_roles(roles).await,
-            }
-        })
-        .await
-    }
-}
-
 /// What was there, or `None` where etcd says that it is not.
 fn found<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
     match answer {
@@ -176,7 +149,7 @@ fn found<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
 }
 
 impl Session {
-    async fn users(&self, part: Part) -> Result<Page<User>> {
+    pub async fn users(&self, part: Part) -> Result<Page<User>> {
         let list = || async { self.client.auth_client().user_list().await };
         let list = self.ask(self.read_timeout, list).await?;
         let (names, total) = part.of(list.users().to_vec());
@@ -187,7 +160,7 @@ impl Session {
         Ok(Page { items: each(names, read).await?, total })
     }
 
-    async fn roles(&self, part: Part) -> Result<Page<Role>> {
+    pub async fn roles(&self, part: Part) -> Result<Page<Role>> {
         let (names, total) = part.of(self.role_names().await?);
         let read = |name: String| async move {
             let permissions = self.permissions_of(&name).await?;
@@ -220,13 +193,13 @@ impl Session {
         Ok(Some(permissions))
     }
 
-    async fn require_roles(&self, roles: &[String]) -> Result<()> {
+    pub async fn require_roles(&self, roles: &[String]) -> Result<()> {
         let known = self.role_names().await?;
         let unknown = roles.iter().find(|role| !known.contains(role));
         unknown.map_or(Ok(()), |role| Err(Error::NoSuchRole { name: role.clone() }))
     }
 
-    async fn set_user(&self, wanted: &WantedUser) -> Result<()> {
+    pub async fn set_user(&self, wanted: &WantedUser) -> Result<()> {
         let name = wanted.name.as_str();
         self.require_roles(wanted.roles.as_deref().unwrap_or_default()).await?;
         let present = self.roles_of(name).await?;
@@ -262,17 +235,17 @@ impl Session {
         Ok(self.ask(CHANGE_TIMEOUT, change).await.map(|_| ())?)
     }
 
-    async fn delete_user(&self, name: &str) -> Result<()> {
+    pub async fn delete_user(&self, name: &str) -> Result<()> {
         let delete = || async { self.client.auth_client().user_delete(name).await };
         Ok(found(self.ask(CHANGE_TIMEOUT, delete).await).map(|_| ())?)
     }
 
-    async fn delete_role(&self, name: &str) -> Result<()> {
+    pub async fn delete_role(&self, name: &str) -> Result<()> {
         let delete = || async { self.client.auth_client().role_delete(name).await };
         Ok(found(self.ask(CHANGE_TIMEOUT, delete).await).map(|_| ())?)
     }
 
-    async fn set_role(&self, wanted: &Role) -> Result<()> {
+    pub async fn set_role(&self, wanted: &Role) -> Result<()> {
         let name = wanted.name.as_str();
         let mut present = self.permissions_of(name).await?;
         if present.is_none() {

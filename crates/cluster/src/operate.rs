@@ -3,22 +3,33 @@
 use std::{
     collections::HashMap,
     future::Future,
+    net::SocketAddr,
     path::Path,
-    sync::{MutexGuard, PoisonError, atomic::AtomicBool},
+    sync::{
+        MutexGuard, PoisonError,
+        atomic::{AtomicBool, AtomicU32, Ordering},
+    },
+    time::Duration,
 };
 
 use async_trait::async_trait;
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, member::MemberCertificates, observed::Serving};
+use cetcd_etcd::SnapshotInfo;
+use futures::future::join_all;
 
 use crate::{
-    Alarm, ClusterMember, Error, EtcdOperator, KvHash, LiveAdmin, Login, MemberStatus, Result, SnapshotInfo,
-    SnapshotStream, Target,
-    client::Use,
+    Alarm, ClusterAdmin, ClusterClient, ClusterMember, ClusterReader, DataWriter, Error, KvHash, Login, MemberStatus,
+    Result, SnapshotStream, Target,
+    browse::{FoundLease, KeyPage, KeyRange},
+    client::{Use, not_serving, too_slow},
+    edit::Edit,
+    metrics,
     session::{Passwords, ROOT, Session},
     snapshot,
+    users::{Change, Page, Part, Role, User},
 };
 
-impl LiveAdmin {
+impl ClusterClient {
     fn passwords(&self) -> MutexGuard<'_, HashMap<InstanceId, Passwords>> {
         self.passwords.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -35,7 +46,7 @@ impl LiveAdmin {
 
     pub(crate) fn over(&self, target: &Target, client: Result<etcd_client::Client, String>) -> Result<Session> {
         Ok(Session {
-            client: client.map_err(|reason| Error::NotServing { address: target.address, reason })?,
+            client: client.map_err(|reason| Error::NotServing { address: target.address().clone(), reason })?,
             passwords: self.passwords().get(&target.instance).cloned().unwrap_or_default(),
             target: target.clone(),
             user: ROOT.to_owned(),
@@ -50,7 +61,7 @@ impl LiveAdmin {
     {
         let answer = operation(self.session(target).await?).await;
         if let Err(Error::NotServing { reason, .. }) = &answer {
-            tracing::debug!(address = %target.address, %reason, "an operation was not answered");
+            tracing::debug!(address = %target.address(), %reason, "an operation was not answered");
             self.drop_connection(target, Use::Operations);
         }
         answer
@@ -77,6 +88,13 @@ impl LiveAdmin {
         Err(worst.unwrap_or(Error::NoMemberToAsk))
     }
 
+    /// Writes a snapshot of the member's database to `into`, which is replaced only when the snapshot is whole
+    /// and its hash right. The file is 0600, and what it holds is in its [`SnapshotInfo`]. Abandoned after
+    /// 30 s without a byte. `etcdutl snapshot restore` takes it.
+    pub async fn snapshot_to_file(&self, target: &Target, into: &Path) -> Result<SnapshotInfo> {
+        Box::pin(snapshot::to_file(self.own_session(target).await?, into)).await
+    }
+
     fn remember(&self, through: &[Target], password: &str) {
         let Some(target) = through.first() else { return };
         let known = self.passwords().get(&target.instance).is_some_and(|passwords| passwords.is_right(password));
@@ -87,7 +105,7 @@ impl LiveAdmin {
 }
 
 #[async_trait]
-impl EtcdOperator for LiveAdmin {
+impl ClusterReader for ClusterClient {
     fn log_in_with(&self, instance: &InstanceId, root_passwords: &[&str]) {
         let mut passwords = self.passwords();
         if root_passwords.is_empty() {
@@ -97,12 +115,120 @@ impl EtcdOperator for LiveAdmin {
         }
     }
 
+    fn forget(&self, instance: &InstanceId) {
+        self.drop_connections(instance);
+        self.passwords().remove(instance);
+        self.connectors.forget(instance);
+    }
+
+    async fn probe(&self, target: &Target) -> Result<Serving> {
+        Box::pin(self.ask(target)).await
+    }
+
+    async fn probe_briefly(&self, target: &Target, longest: Duration) -> Result<Serving> {
+        let answer = tokio::time::timeout(longest, self.probe(target)).await;
+        answer.unwrap_or_else(|_| Err(not_serving(target, too_slow(longest))))
+    }
+
+    async fn metrics(&self, target: &Target) -> Result<String> {
+        tokio::time::timeout(self.options.timeout, metrics::get(target, &self.connectors))
+            .await
+            .unwrap_or_else(|_| Err(too_slow(self.options.timeout)))
+            .map_err(|reason| not_serving(target, reason))
+    }
+
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>> {
         self.at_first(through, |member| async move { member.members().await }).await
     }
 
     async fn known_members(&self, target: &Target) -> Result<Vec<ClusterMember>> {
         self.at(target, |member| async move { member.known_members().await }).await
+    }
+
+    async fn alarms(&self, through: &[Target]) -> Result<Vec<Alarm>> {
+        self.at_first(through, |member| async move { member.alarms().await }).await
+    }
+
+    async fn hash_kv(&self, target: &Target, revision: i64) -> Result<KvHash> {
+        self.at(target, |member| async move { member.hash_kv(revision).await }).await
+    }
+
+    async fn status(&self, target: &Target) -> Result<MemberStatus> {
+        self.at(target, |member| async move { member.status().await }).await
+    }
+
+    async fn auth_enabled(&self, through: &[Target]) -> Result<bool> {
+        self.at_first(through, |member| async move { member.auth_enabled().await }).await
+    }
+
+    async fn is_password(&self, through: &[Target], login: &Login) -> Result<Option<bool>> {
+        self.at_first(through, |member| async move { member.log_in(&login.user, &login.password).await }).await
+    }
+
+    async fn snapshot(&self, target: &Target, login: Option<&Login>) -> Result<SnapshotStream> {
+        let connected = self.connect(target, Use::Snapshots).await;
+        let root = self.over(target, connected)?;
+        let session = if let Some(login) = login { root.for_user(login) } else { root };
+        snapshot::stream(session).await
+    }
+
+    async fn keys(&self, through: &[Target], range: &KeyRange) -> Result<KeyPage> {
+        let tries = AtomicU32::new(0);
+        let ask = |member: Session| {
+            let range = range.after(tries.fetch_add(1, Ordering::Relaxed));
+            async move { member.keys(&range).await }
+        };
+        self.at_first(through, ask).await
+    }
+
+    async fn leases(&self, through: &[Target], part: Part) -> Result<Page<FoundLease>> {
+        self.at_first(through, |member| async move { member.leases(part).await }).await
+    }
+
+    async fn users(&self, through: &[Target], part: Part) -> Result<Page<User>> {
+        self.at_first(through, |member| async move { member.users(part).await }).await
+    }
+
+    async fn roles(&self, through: &[Target], part: Part) -> Result<Page<Role>> {
+        self.at_first(through, |member| async move { member.roles(part).await }).await
+    }
+}
+
+#[async_trait]
+impl DataWriter for ClusterClient {
+    async fn edit(&self, through: &[Target], edit: &Edit) -> Result<bool> {
+        self.at_first(through, |member| async move {
+            match edit {
+                Edit::Key { key, value, mod_revision } => member.swap(key, value.as_deref(), *mod_revision).await,
+                Edit::Revoke(lease) => member.revoke(*lease).await.map(|()| true),
+            }
+        })
+        .await
+    }
+
+    async fn change_users(&self, through: &[Target], change: &Change) -> Result<()> {
+        self.at_first(through, |member| async move {
+            match change {
+                Change::SetUser(user) => member.set_user(user).await,
+                Change::DeleteUser(name) => member.delete_user(name).await,
+                Change::SetRole(role) => member.set_role(role).await,
+                Change::DeleteRole(name) => member.delete_role(name).await,
+                Change::Check(roles) => member.require_roles(roles).await,
+            }
+        })
+        .await
+    }
+}
+
+#[async_trait]
+impl ClusterAdmin for ClusterClient {
+    async fn serves_peers(&self, peer: SocketAddr, certificates: &MemberCertificates, longest: Duration) -> bool {
+        crate::peer::serves_peers(peer, certificates, longest).await
+    }
+
+    async fn have_passed_on(&self, members: &[Target], longest: Duration) -> bool {
+        // A read takes the same way to the leader, after what came before it.
+        join_all(members.iter().map(|member| self.probe_briefly(member, longest))).await.iter().all(Result::is_ok)
     }
 
     async fn add_member(&self, through: &[Target], peer_url: &str, learner: bool) -> Result<u64> {
@@ -127,10 +253,6 @@ impl EtcdOperator for LiveAdmin {
         self.at(leader, |member| async move { member.move_leader(to).await }).await
     }
 
-    async fn alarms(&self, through: &[Target]) -> Result<Vec<Alarm>> {
-        self.at_first(through, |member| async move { member.alarms().await }).await
-    }
-
     async fn disarm(&self, through: &[Target], alarm: &Alarm) -> Result<()> {
         self.at_first(through, |member| async move { member.disarm(alarm).await }).await
     }
@@ -145,22 +267,6 @@ impl EtcdOperator for LiveAdmin {
 
     async fn defragment(&self, target: &Target) -> Result<()> {
         self.own_session(target).await?.defragment().await
-    }
-
-    async fn hash_kv(&self, target: &Target, revision: i64) -> Result<KvHash> {
-        self.at(target, |member| async move { member.hash_kv(revision).await }).await
-    }
-
-    async fn status(&self, target: &Target) -> Result<MemberStatus> {
-        self.at(target, |member| async move { member.status().await }).await
-    }
-
-    async fn auth_enabled(&self, through: &[Target]) -> Result<bool> {
-        self.at_first(through, |member| async move { member.auth_enabled().await }).await
-    }
-
-    async fn is_password(&self, through: &[Target], login: &Login) -> Result<Option<bool>> {
-        self.at_first(through, |member| async move { member.log_in(&login.user, &login.password).await }).await
     }
 
     async fn enable_auth(&self, through: &[Target], root_password: &str) -> Result<()> {
@@ -195,16 +301,5 @@ impl EtcdOperator for LiveAdmin {
         self.at_first(through, set).await?;
         self.remember(through, password);
         Ok(())
-    }
-
-    async fn snapshot(&self, target: &Target, login: Option<&Login>) -> Result<SnapshotStream> {
-        let connected = self.connect(target, Use::Snapshots).await;
-        let root = self.over(target, connected)?;
-        let session = if let Some(login) = login { root.for_user(login) } else { root };
-        snapshot::stream(session).await
-    }
-
-    async fn snapshot_to_file(&self, target: &Target, into: &Path) -> Result<SnapshotInfo> {
-        Box::pin(snapshot::to_file(self.own_session(target).await?, into)).await
     }
 }

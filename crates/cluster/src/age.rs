@@ -17,7 +17,7 @@ use cetcd_core::EtcdVersion;
 use futures::future::try_join_all;
 
 use crate::{
-    Error, LiveAdmin, Result, Target,
+    ClusterClient, Error, Result, Target,
     answers::Kind,
     session::{CHANGE_TIMEOUT, Session},
 };
@@ -49,8 +49,8 @@ impl Session {
     }
 }
 
-impl LiveAdmin {
-    /// See [`EtcdOperator::age_log`](crate::EtcdOperator::age_log).
+impl ClusterClient {
+    /// See [`ClusterAdmin::age_log`](crate::ClusterAdmin::age_log).
     pub(crate) async fn age(&self, members: &[Target], snapshot_count: u64) -> Result<()> {
         let first = members.first().ok_or(Error::NoMemberToAsk)?;
         let begun = self.at(first, |member| async move { member.status().await }).await?.raft_index;

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::TlsConnector;
 
 use crate::{
-    admin::ClientCredentials,
+    ClientCredentials,
     metrics::{exchange, tls},
 };
 
@@ -21,14 +21,14 @@ const PAUSE: Duration = Duration::from_millis(5);
 /// data), and serves it after. What connects meanwhile waits, in TLS handshakes too. It is asked with its own certificate
 /// for peers.
 pub async fn serves_peers(peer: SocketAddr, certificates: &MemberCertificates, longest: Duration) -> bool {
-    let credentials = ClientCredentials { ca: certificates.peer_ca.clone(), client: certificates.peer.clone() };
+    let credentials = ClientCredentials { ca: certificates.peer_ca.clone(), client: Some(certificates.peer.clone()) };
     let Ok(config) = tls(&credentials) else { return false };
     let connector = TlsConnector::from(Arc::new(config));
     let answered = async {
         loop {
             if let Ok(stream) = TcpStream::connect(peer).await
                 && let Ok(stream) = connector.connect(ServerName::IpAddress(peer.ip().into()), stream).await
-                && exchange(stream, peer, "/version").await.is_ok()
+                && exchange(stream, &peer.into(), "/version").await.is_ok()
             {
                 return;
             }

@@ -15,21 +15,22 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cetcd_cluster::{
+    Alarm, AlarmKind, ClientCredentials, ClusterAdmin, ClusterClient, ClusterReader, Error, Login, Result, Target,
+    client::Options,
+};
 use cetcd_core::{
     EtcdVersion,
     instance::Security,
     member::{MemberSpec, Start},
 };
-use cetcd_etcd::{
-    Alarm, AlarmKind, ClientCredentials, Error, EtcdAdmin, EtcdOperator, Installer, LiveAdmin, Login, Result, Target,
-    client::Options,
-};
+use cetcd_etcd::Installer;
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions, Txn, TxnOp};
 use rustix::process::Signal;
 use support::{Member, newest, specs, versions};
 
-fn admin() -> LiveAdmin {
-    LiveAdmin::new(Options { timeout: Duration::from_secs(5) })
+fn admin() -> ClusterClient {
+    ClusterClient::new(Options { timeout: Duration::from_secs(5) })
 }
 
 /// By certificate, by password over TLS, and by password alone.
@@ -89,12 +90,13 @@ fn joining(
 
 async fn client(target: &Target) -> Client {
     let Some(credentials) = &target.credentials else {
-        return Client::connect([format!("http://{}", target.address)], None).await.unwrap();
+        return Client::connect([target.url.to_string()], None).await.unwrap();
     };
+    let own = credentials.client.as_ref().unwrap();
     let tls = TlsOptions::new()
         .ca_certificate(Certificate::from_pem(&credentials.ca))
-        .identity(Identity::from_pem(&credentials.client.cert, &credentials.client.key));
-    let url = format!("https://{}", target.address);
+        .identity(Identity::from_pem(&own.cert, &own.key));
+    let url = target.url.to_string();
     Client::connect([url], Some(ConnectOptions::new().with_tls(tls))).await.unwrap()
 }
 
@@ -183,7 +185,7 @@ async fn grow_and_shrink(version: &EtcdVersion, security: Security) {
 }
 
 /// Compacts, and sees that every member holds the same.
-async fn same_everywhere(admin: &LiveAdmin, all: &[Target]) {
+async fn same_everywhere(admin: &ClusterClient, all: &[Target]) {
     let mut writer = client(&all[1]).await;
     writer.update_user(Some(("root".to_owned(), "secret".to_owned()))).await.unwrap();
     for n in 0..10 {
@@ -430,7 +432,7 @@ async fn go_on_with_auth(version: &EtcdVersion, security: Security) {
 
 #[tokio::test]
 async fn a_frozen_or_dead_member_is_passed_over_in_time() {
-    let admin = LiveAdmin::new(Options { timeout: Duration::from_millis(500) });
+    let admin = ClusterClient::new(Options { timeout: Duration::from_millis(500) });
     let (specs, control_plane) = specs(&newest(), 3, true);
     let mut members: Vec<_> = specs.iter().map(|spec| Member::launch(spec, &control_plane)).collect();
     for member in &mut members {
@@ -460,7 +462,7 @@ async fn a_frozen_or_dead_member_is_passed_over_in_time() {
 }
 
 /// While a voter is away, etcd takes no new one. The first of `all` is frozen.
-async fn eventually_unsafe(admin: &LiveAdmin, all: &[Target]) -> Error {
+async fn eventually_unsafe(admin: &ClusterClient, all: &[Target]) -> Error {
     // The others miss it only after 5 s. Until then they take a new one, unless the cluster is younger than 5 s.
     let deadline = Instant::now() + Duration::from_secs(30);
     let is_active_peer = |line: &&str| line.starts_with("etcd_network_active_peers{") && line.ends_with(" 1");

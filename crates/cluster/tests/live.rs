@@ -6,18 +6,24 @@ mod support;
 
 use std::{
     fs,
-    net::{IpAddr, SocketAddr},
+    net::{IpAddr, SocketAddr, TcpListener},
+    sync::Arc,
     time::{Duration, Instant},
 };
 
-use cetcd_core::{EtcdVersion, member::Start};
-use cetcd_etcd::{EtcdAdmin, EtcdOperator, Installer, LiveAdmin, Target, client::Options};
+use cetcd_cluster::{ClientCredentials, ClusterAdmin, ClusterClient, ClusterReader, Target, client::Options};
+use cetcd_core::{
+    EtcdVersion,
+    member::{KeyPair, Start},
+};
+use cetcd_etcd::Installer;
+use cetcd_pki::{Authority, LeafRequest};
 use rustix::process::Signal;
 use support::{Credentials, Member, addresses, newest, specs, versions};
 
 /// Slow machines may take long to answer; members here are either there or not.
-fn admin() -> LiveAdmin {
-    LiveAdmin::new(Options { timeout: Duration::from_secs(5) })
+fn admin() -> ClusterClient {
+    ClusterClient::new(Options { timeout: Duration::from_secs(5) })
 }
 
 /// How many connections to `address` this machine has.
@@ -83,10 +89,11 @@ async fn a_learner_serves_as_such() {
 async fn add_learner(target: &Target, peer: SocketAddr) {
     use etcd_client::{Certificate, Client, ConnectOptions, Identity, MemberAddOptions, TlsOptions};
     let credentials = target.credentials.as_ref().unwrap();
+    let own = credentials.client.as_ref().unwrap();
     let tls = TlsOptions::new()
         .ca_certificate(Certificate::from_pem(&credentials.ca))
-        .identity(Identity::from_pem(&credentials.client.cert, &credentials.client.key));
-    let url = format!("https://{}", target.address);
+        .identity(Identity::from_pem(&own.cert, &own.key));
+    let url = target.url.to_string();
     let client = Client::connect([url], Some(ConnectOptions::new().with_tls(tls))).await.unwrap();
     let learner = MemberAddOptions::new().with_is_learner();
     client.cluster_client().member_add([format!("https://{peer}")], Some(learner)).await.unwrap();
@@ -100,12 +107,59 @@ async fn a_member_without_https_is_asked_in_plain() {
     assert!(admin.metrics(&member.target).await.unwrap().contains("etcd_server_has_leader 1"));
 }
 
+/// Starts a member on 127.0.0.1 whose certificate is valid only for `localhost`. Its target uses that name, and has no
+/// client certificate.
+fn start_on_localhost(https: bool) -> Member {
+    let now = jiff::Timestamp::now();
+    let authority = Authority::create("external", now, cetcd_pki::CA_LIFE).unwrap();
+    let server = authority.issue_server(&LeafRequest::new(now).dns(["localhost"])).unwrap();
+    let mut spec = specs(&newest(), 1, https).0.remove(0);
+    spec.client = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    spec.run.security.client_cert_auth = false;
+    spec.certificates.server = KeyPair { cert: server.cert_pem, key: server.key_pem.to_string() };
+    let credentials = Arc::new(ClientCredentials { ca: authority.cert_pem().to_owned(), client: None });
+    let mut member = Member::launch(&spec, &credentials);
+    let scheme = if https { "https" } else { "http" };
+    member.target.url = format!("{scheme}://localhost:{}", spec.client.port()).parse().unwrap();
+    member
+}
+
+#[tokio::test]
+async fn a_member_is_read_by_dns_name_without_a_client_certificate() {
+    let admin = admin();
+    for https in [false, true] {
+        let mut member = start_on_localhost(https);
+        let serving = member.serving(&admin).await;
+        assert_eq!(admin.status(&member.target).await.unwrap().member_id, serving.member_id);
+        assert!(admin.metrics(&member.target).await.unwrap().contains("etcd_server_has_leader 1"));
+        let mut snapshot = admin.snapshot(&member.target, None).await.unwrap();
+        assert!(snapshot.next().await.unwrap().is_some());
+    }
+}
+
+#[tokio::test]
+async fn https_needs_a_ca_and_a_certificate_for_the_host() {
+    let admin = admin();
+    let mut member = start_on_localhost(true);
+    member.serving(&admin).await;
+    let url = member.target.url.to_string().replace("localhost", "127.0.0.1").parse().unwrap();
+    let by_ip = Target { url, ..member.target.clone() };
+    let without_ca = Target { credentials: None, ..member.target.clone() };
+    for (target, expected) in [(by_ip, "invalid peer certificate"), (without_ca, "no CA certificate")] {
+        for answer in [admin.probe(&target).await.map(|_| ()), admin.metrics(&target).await.map(|_| ())] {
+            let message = answer.unwrap_err().to_string();
+            assert!(message.starts_with(&format!("{} is not serving", target.address())), "{message}");
+            assert!(message.contains(expected), "{message}");
+        }
+    }
+}
+
 #[tokio::test]
 async fn no_listener_at_the_address_is_said_at_once() {
     let address = addresses().0;
     let credentials = Some(Credentials::issue(&[address]).control_plane);
     let instance = cetcd_core::InstanceId::parse("etcd-test0000").unwrap();
-    let target = Target { instance, address, credentials };
+    let target = Target::hosted(instance, address, credentials);
     let start = Instant::now();
     for answer in [admin().probe(&target).await.map(|_| ()), admin().metrics(&target).await.map(|_| ())] {
         let said = answer.unwrap_err().to_string();
@@ -118,7 +172,7 @@ async fn no_listener_at_the_address_is_said_at_once() {
 async fn a_frozen_member_is_abandoned_in_time_and_leaks_nothing_and_is_found_again() {
     let mut member = Member::start(&newest(), true);
     member.serving(&admin()).await;
-    let admin = LiveAdmin::new(Options { timeout: Duration::from_millis(300) });
+    let admin = ClusterClient::new(Options { timeout: Duration::from_millis(300) });
     member.signal(Signal::STOP);
     let mut open = Vec::new();
     for _ in 0..6 {
@@ -127,7 +181,7 @@ async fn a_frozen_member_is_abandoned_in_time_and_leaks_nothing_and_is_found_aga
         assert!(said.ends_with("no response within 300 ms"), "{said}");
         assert!(admin.metrics(&member.target).await.is_err());
         assert!(start.elapsed() < Duration::from_secs(3), "{:?}", start.elapsed());
-        open.push(established(member.target.address));
+        open.push(established(member.target.address().socket().unwrap()));
     }
     assert!(open[5] <= open[0] + 1, "connections: {open:?}");
     member.signal(Signal::CONT);
@@ -154,8 +208,8 @@ async fn new_credentials_replace_the_kept_connection() {
     member.serving(&admin).await;
 
     let mut stranger = member.target.clone();
-    stranger.credentials = Some(Credentials::issue(&[stranger.address]).control_plane);
-    let pem = &stranger.credentials.as_ref().unwrap().client;
+    stranger.credentials = Some(Credentials::issue(&[stranger.address().socket().unwrap()]).control_plane);
+    let pem = stranger.credentials.as_ref().unwrap().client.as_ref().unwrap();
     for answer in [admin.probe(&stranger).await.map(|_| ()), admin.metrics(&stranger).await.map(|_| ())] {
         let said = answer.unwrap_err().to_string();
         assert!(said.contains("certificate"), "{said}");
@@ -167,10 +221,10 @@ async fn new_credentials_replace_the_kept_connection() {
 #[tokio::test]
 async fn credentials_that_are_no_pem_are_not_repeated() {
     let address = addresses().0;
-    let mut credentials = cetcd_etcd::ClientCredentials::clone(&Credentials::issue(&[address]).control_plane);
-    credentials.client.key = "-----BEGIN PRIVATE KEY-----\nsecret\n".to_owned();
+    let mut credentials = ClientCredentials::clone(&Credentials::issue(&[address]).control_plane);
+    credentials.client.as_mut().unwrap().key = "-----BEGIN PRIVATE KEY-----\nsecret\n".to_owned();
     let instance = cetcd_core::InstanceId::parse("etcd-test0000").unwrap();
-    let target = Target { instance, address, credentials: Some(credentials.into()) };
+    let target = Target::hosted(instance, address, Some(credentials.into()));
     for answer in [admin().probe(&target).await.map(|_| ()), admin().metrics(&target).await.map(|_| ())] {
         let said = format!("{:?}", answer.unwrap_err());
         assert!(!said.contains("secret"), "{said}");

@@ -2,13 +2,12 @@
 
 use std::{
     collections::HashMap,
-    net::SocketAddr,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use bytes::Bytes;
 use cetcd_core::InstanceId;
-use cetcd_pki::tls::Presents;
+use cetcd_pki::tls::{Presents, anonymous_client};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper_util::rt::TokioIo;
@@ -19,10 +18,7 @@ use tokio::{
 };
 use tokio_rustls::TlsConnector;
 
-use crate::{
-    admin::{ClientCredentials, Target},
-    answers::innermost,
-};
+use crate::{Address, ClientCredentials, Target, answers::innermost};
 
 /// What is read at most.
 const MAX_BYTES: usize = 8 * 1024 * 1024;
@@ -64,14 +60,15 @@ impl Connectors {
 
 /// GET /metrics, over a connection of its own: a kept one would take more memory than its handshake takes time.
 pub async fn get(target: &Target, connectors: &Connectors) -> Result<String, String> {
-    let stream = TcpStream::connect(target.address).await.map_err(|error| error.to_string())?;
-    match &target.credentials {
-        None => exchange(stream, target.address, "/metrics").await,
+    let credentials = target.tls()?;
+    let stream = TcpStream::connect(target.address().to_string()).await.map_err(|error| error.to_string())?;
+    match credentials {
+        None => exchange(stream, target.address(), "/metrics").await,
         Some(credentials) => {
             let connector = TlsConnector::from(connectors.of(&target.instance, credentials)?);
-            let name = ServerName::IpAddress(target.address.ip().into());
+            let name = ServerName::try_from(target.address().host()).map_err(|error| error.to_string())?;
             let stream = connector.connect(name, stream).await.map_err(|error| innermost(&error))?;
-            exchange(stream, target.address, "/metrics").await
+            exchange(stream, target.address(), "/metrics").await
         }
     }
 }
@@ -79,7 +76,7 @@ pub async fn get(target: &Target, connectors: &Connectors) -> Result<String, Str
 /// GET of `path` over a connection that ends with it.
 pub async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
-    address: SocketAddr,
+    address: &Address,
     path: &str,
 ) -> Result<String, String> {
     let (mut sender, connection) =
@@ -112,11 +109,16 @@ pub async fn exchange(
 /// How to speak TLS to a member with these credentials.
 pub fn tls(credentials: &ClientCredentials) -> Result<ClientConfig, String> {
     let ClientCredentials { ca, client } = credentials;
-    let presents =
-        Presents { authorities: ca.as_bytes(), certificate: client.cert.as_bytes(), key: client.key.as_bytes() };
+    let authorities = ca.as_bytes();
+    let config = match client {
+        Some(client) => {
+            Presents { authorities, certificate: client.cert.as_bytes(), key: client.key.as_bytes() }.client()
+        }
+        None => anonymous_client(authorities),
+    };
     // What the parsers say may quote the PEM.
     let unreadable = |_| "cannot read the control plane's certificate, key or CA for this member".to_owned();
-    let mut config = presents.client().map_err(unreadable)?;
+    let mut config = config.map_err(unreadable)?;
     config.resumption = rustls::client::Resumption::in_memory_sessions(SESSIONS);
     Ok(config)
 }
@@ -135,7 +137,7 @@ mod tests {
         let authority = Authority::create("etcd-test0000", now, cetcd_pki::CA_LIFE).unwrap();
         let client = authority.issue_client("root", now, cetcd_pki::LEAF_LIFE).unwrap();
         let client = KeyPair { cert: client.cert_pem, key: client.key_pem.to_string() };
-        ClientCredentials { ca: authority.cert_pem().to_owned(), client }
+        ClientCredentials { ca: authority.cert_pem().to_owned(), client: Some(client) }
     }
 
     #[test]

@@ -15,9 +15,8 @@ use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOption
 use zeroize::Zeroizing;
 
 use crate::{
-    ClusterMember, Error, MemberStatus, Result, Target,
+    Alarm, AlarmKind, ClusterMember, Error, KvHash, Login, MemberStatus, Result, Target,
     answers::{Failure, Kind},
-    operator::{Alarm, AlarmKind, KvHash, Login},
 };
 
 /// etcd gives up on a proposal after 7 s at its defaults, and then says so.
@@ -127,7 +126,7 @@ impl Session {
         T: Send,
         Answer: Future<Output = Result<T, etcd_client::Error>> + Send,
     {
-        let address = self.target.address;
+        let address = self.target.address();
         let asked = async {
             let failure = match call().await {
                 Ok(answer) => return Ok(answer),
@@ -150,7 +149,7 @@ impl Session {
     }
 
     pub async fn log_in_as_user(&self) -> Result<(), Failure> {
-        let failure = |error| Failure::new(self.target.address, &error);
+        let failure = |error| Failure::new(self.target.address(), &error);
         let mut client = self.client.clone();
         let mut last = Ok(());
         for password in self.passwords.to_try() {
@@ -220,7 +219,7 @@ impl Session {
         };
         let unnamed = || {
             Failure::unresponsive(
-                self.target.address,
+                self.target.address(),
                 "it added a member but did not return the member's ID".to_owned(),
             )
         };
@@ -278,7 +277,7 @@ impl Session {
             return Ok(());
         }
         if status.leader_id != Some(status.member_id) {
-            return Err(Error::NotLeader { address: self.target.address });
+            return Err(Error::NotLeader { address: self.target.address().clone() });
         }
         let transfer_to = || async { self.client.maintenance_client().move_leader(to).await };
         let asked = Box::pin(self.ask(CHANGE_TIMEOUT, transfer_to));

@@ -4,12 +4,13 @@
 
 mod support;
 
-use cetcd_core::EtcdVersion;
-use cetcd_etcd::{
-    Error, EtcdOperator, Installer, LiveAdmin, Login,
+use cetcd_cluster::{
+    ClusterAdmin, ClusterClient, ClusterReader, DataWriter, Error, Login,
     client::Options,
     users::{Access, Change, Part, Permission, Role, User, WantedUser},
 };
+use cetcd_core::EtcdVersion;
+use cetcd_etcd::Installer;
 use support::{Member, versions};
 
 const ALL: Part = Part { offset: 0, limit: 100 };
@@ -44,7 +45,7 @@ async fn users_and_roles_become_what_is_wanted_and_stay_so_when_it_is_asked_for_
 }
 
 async fn manage(version: EtcdVersion) {
-    let admin = LiveAdmin::new(Options { timeout: std::time::Duration::from_secs(5) });
+    let admin = ClusterClient::new(Options { timeout: std::time::Duration::from_secs(5) });
     let mut member = Member::start(&version, true);
     member.serving(&admin).await;
     let through = [member.target.clone()];

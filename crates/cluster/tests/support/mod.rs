@@ -12,6 +12,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use cetcd_cluster::{ClientCredentials, ClusterClient, ClusterReader, Target};
 use cetcd_core::{
     EtcdVersion, InstanceId,
     instance::{AutoCompaction, CompactionMode, RunConfig, Security},
@@ -19,7 +20,7 @@ use cetcd_core::{
     observed::Serving,
 };
 use cetcd_etcd::{
-    ClientCredentials, EtcdAdmin, Installer, LiveAdmin, Target, Versions, command_arguments,
+    Installer, Versions, command_arguments,
     versions::{Options, default_versions_dir},
 };
 use cetcd_pki::{Authority, LeafRequest};
@@ -66,7 +67,7 @@ impl Credentials {
             },
             control_plane: Arc::new(ClientCredentials {
                 ca: authority.cert_pem().to_owned(),
-                client: pair(authority.issue_client("root", now, cetcd_pki::LEAF_LIFE).unwrap()),
+                client: Some(pair(authority.issue_client("root", now, cetcd_pki::LEAF_LIFE).unwrap())),
             }),
         }
     }
@@ -121,7 +122,7 @@ impl Member {
         let folder = tempfile::tempdir().unwrap();
         let child = run(spec, folder.path());
         let credentials = spec.run.security.https.then(|| Arc::clone(control_plane));
-        Self { child, target: Target { instance: spec.instance.clone(), address: spec.client, credentials }, folder }
+        Self { child, target: Target::hosted(spec.instance.clone(), spec.client, credentials), folder }
     }
 
     /// Ends it, and starts it with its data as another version.
@@ -141,7 +142,7 @@ impl Member {
     }
 
     /// Waits until it serves. etcd does not report it, so that it has to be asked.
-    pub async fn serving(&mut self, admin: &LiveAdmin) -> Serving {
+    pub async fn serving(&mut self, admin: &ClusterClient) -> Serving {
         let deadline = Instant::now() + Duration::from_secs(60);
         loop {
             match admin.probe(&self.target).await {

@@ -1,0 +1,152 @@
+//! Errors of requests to a cluster.
+
+use crate::Address;
+
+/// Why a request to a member failed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The member does not answer, or not in time.
+    #[error("{address} is not serving: {reason}")]
+    NotServing {
+        /// Its client address.
+        address: Address,
+        /// Why, in words.
+        reason: String,
+    },
+    /// No member was named that could be asked.
+    #[error("no member is available to query")]
+    NoMemberToAsk,
+    /// The member does not let the control plane do it.
+    #[error(
+        "{address} rejected the control plane's login as root: {reason}. Provide the password of the etcd user root \
+         with ModifyEtcdAttribute"
+    )]
+    NotRoot {
+        /// Its client address.
+        address: Address,
+        /// What etcd said.
+        reason: String,
+    },
+    /// The learner lags behind the leader, or did not start yet.
+    #[error("member {id:x} is not in sync with the leader yet")]
+    NotInSync {
+        /// The learner.
+        id: u64,
+    },
+    /// There is a learner already.
+    #[error("the cluster has the maximum number of learners; promote or remove one first")]
+    TooManyLearners,
+    /// etcd holds the change for one that would cost the quorum.
+    #[error("etcd refused the membership change: {reason}. All voting members must be up and connected for 5 s")]
+    UnsafeReconfiguration {
+        /// What etcd said.
+        reason: String,
+    },
+    /// The cluster has no such member.
+    #[error("the cluster has no member {id:x}")]
+    NoSuchMember {
+        /// The member.
+        id: u64,
+    },
+    /// The member does not lead the cluster.
+    #[error("{address} is not the leader of its cluster")]
+    NotLeader {
+        /// Its client address.
+        address: Address,
+    },
+    /// The member cannot lead: it is a learner, or away.
+    #[error("member {id:x} cannot become leader")]
+    CannotLead {
+        /// The member.
+        id: u64,
+    },
+    /// The history of that revision is gone.
+    #[error("revision {revision} was compacted")]
+    Compacted {
+        /// The revision.
+        revision: i64,
+    },
+    /// The member has not seen that revision yet.
+    #[error("revision {revision} does not exist yet")]
+    FutureRevision {
+        /// The revision.
+        revision: i64,
+    },
+    /// There is no user root whose password could be set.
+    #[error("the cluster has no root user; enable authentication to create it")]
+    NoRootUser,
+    /// A user was to have a role that does not exist.
+    #[error("the cluster has no role {name:?}")]
+    NoSuchRole {
+        /// Its name.
+        name: String,
+    },
+    /// A CORRUPT alarm is raised: the cluster does nothing but tell and clear its alarms.
+    #[error(
+        "the cluster rejects requests because its members have inconsistent data; repair them, then disarm the \
+         CORRUPT alarm"
+    )]
+    Corrupt,
+    /// etcd refused, for another reason.
+    #[error("{address} refused the request: {reason}")]
+    Refused {
+        /// The member's client address.
+        address: Address,
+        /// What etcd said.
+        reason: String,
+    },
+    /// What the member sent is no whole snapshot. The file was thrown away.
+    #[error("the snapshot from {address} was discarded: {reason}")]
+    BadSnapshot {
+        /// The member's client address.
+        address: Address,
+        /// What is wrong with it.
+        reason: String,
+    },
+    /// The instance uses TLS and has no certificates yet.
+    #[error("the instance's certificates have not been issued yet")]
+    NoCertificates,
+    /// The certificates or passwords for the instance could not be loaded.
+    #[error(transparent)]
+    Credentials(Box<dyn std::error::Error + Send + Sync>),
+    /// The operating system refused.
+    #[error("cannot {doing}: {source}")]
+    Io {
+        /// What was tried, with the path.
+        doing: String,
+        /// What the system said.
+        source: std::io::Error,
+    },
+}
+
+impl Error {
+    /// What is wrong, for a text that names the member already.
+    pub fn evidence(&self) -> String {
+        match self {
+            Self::NotServing { reason, .. } => reason.clone(),
+            other => other.to_string(),
+        }
+    }
+
+    /// Whether the same call may succeed later without anything being changed by a person.
+    pub fn is_retryable(&self) -> bool {
+        matches!(
+            self,
+            Self::NotServing { .. }
+                | Self::NotInSync { .. }
+                | Self::TooManyLearners
+                | Self::UnsafeReconfiguration { .. }
+                | Self::NotLeader { .. }
+                | Self::CannotLead { .. }
+                | Self::FutureRevision { .. }
+                | Self::BadSnapshot { .. }
+                | Self::Io { .. }
+        )
+    }
+
+    pub(crate) fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
+        let doing = doing.into();
+        move |source| Self::Io { doing, source }
+    }
+}

@@ -1,0 +1,36 @@
+//! Talks to a running etcd cluster, whether or not cetcd hosts it.
+//!
+//! A [`Target`] names a member by its URL. Code that only reads gets a [`ClusterReader`], the API's handlers also get a
+//! [`DataWriter`], and only the controller gets a [`ClusterAdmin`]. [`ClusterClient`] implements all three.
+
+mod age;
+mod answers;
+pub mod browse;
+mod bulk;
+pub mod client;
+pub mod edit;
+mod error;
+mod metrics;
+mod operate;
+mod pace;
+mod peer;
+mod session;
+mod snapshot;
+mod target;
+mod traits;
+mod types;
+mod url;
+pub mod users;
+
+pub use age::must_age;
+pub use client::ClusterClient;
+pub use error::Error;
+pub use pace::Pace;
+pub use snapshot::SnapshotStream;
+pub use target::{ClientCredentials, Clusters, Target, Targets};
+pub use traits::{ClusterAdmin, ClusterReader, DataWriter};
+pub use types::{Alarm, AlarmKind, ClusterMember, KvHash, Login, MemberStatus};
+pub use url::{Address, ClientUrl, Scheme, UrlError};
+
+/// A result of this crate.
+pub type Result<T, E = Error> = std::result::Result<T, E>;

@@ -1,0 +1,156 @@
+//! The operations on a running cluster, split by what they may change.
+//!
+//! Every operation is bounded in time and can be repeated after any failure. [`Error::is_retryable`] reports whether a
+//! retry can help. The members in `through` are tried in order until one responds, so put healthy members first. A learner
+//! serves only its status and snapshots.
+
+use std::{net::SocketAddr, time::Duration};
+
+use async_trait::async_trait;
+use cetcd_core::{InstanceId, member::MemberCertificates, observed::Serving};
+
+use crate::{
+    Alarm, ClusterMember, Error, KvHash, Login, MemberStatus, SnapshotStream, Target,
+    browse::{FoundLease, KeyPage, KeyRange},
+    edit::Edit,
+    users::{Change, Page, Part, Role, User},
+};
+
+/// Operations that change nothing in a cluster.
+#[async_trait]
+pub trait ClusterReader: Send + Sync + 'static {
+    /// The passwords with which members of `instance` are asked as root where they do not take the control
+    /// plane's certificate for root, that is where https or client certificates are off: each in turn, until
+    /// one is right, which is the first from then on. None forgets them. They are used only once a member
+    /// refuses without, so that they may be given before auth is on.
+    fn log_in_with(&self, instance: &InstanceId, root_passwords: &[&str]);
+
+    /// Drops every connection to the instance's members, and the passwords that it was given for them.
+    fn forget(&self, instance: &InstanceId);
+
+    /// Asks one member for its status and a linearizable read, over a connection kept for the next time.
+    /// Bounded in time: a member that accepts connections without answering is an error, not a wait.
+    async fn probe(&self, target: &Target) -> Result<Serving, Error>;
+
+    /// The same, where it is known that a quorum may not answer soon: an error once `longest` has passed.
+    async fn probe_briefly(&self, target: &Target, longest: Duration) -> Result<Serving, Error>;
+
+    /// The member's own metrics, in Prometheus text format, at most 8 MiB.
+    async fn metrics(&self, target: &Target) -> Result<String, Error>;
+
+    /// The members of the cluster by rising ID, after a read that took a quorum.
+    async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>, Error>;
+
+    /// The members as the asked one knows them, by rising ID; no quorum is needed, and nothing of it is linearizable.
+    async fn known_members(&self, target: &Target) -> Result<Vec<ClusterMember>, Error>;
+
+    /// The alarms that are raised, as agreed by a quorum.
+    async fn alarms(&self, through: &[Target]) -> Result<Vec<Alarm>, Error>;
+
+    /// The hash of the member's keys up to `revision`; 0 is what it has now, which differs between members
+    /// that are asked at different times. Compare only hashes with the same `revision` and `compact_revision`.
+    /// [`Error::Compacted`] or [`Error::FutureRevision`] where the member has not (or no more) that revision.
+    async fn hash_kv(&self, target: &Target, revision: i64) -> Result<KvHash, Error>;
+
+    /// What the member says of itself; no quorum is needed, and nothing of it is linearizable.
+    async fn status(&self, target: &Target) -> Result<MemberStatus, Error>;
+
+    /// Whether auth is on, as agreed by a quorum.
+    async fn auth_enabled(&self, through: &[Target]) -> Result<bool, Error>;
+
+    /// Whether the user has this password; `None` where auth is off, which makes every login as good as another.
+    async fn is_password(&self, through: &[Target], login: &Login) -> Result<Option<bool>, Error>;
+
+    /// Begins a snapshot of the member's database, over a connection of its own; as `login`, where there is one and the
+    /// member does not take the control plane's certificate for root. Its parts fail with
+    /// [`Error::BadSnapshot`] after 30 s without a byte. Whether it is whole tells a
+    /// [`SnapshotCheck`](cetcd_etcd::SnapshotCheck) of all parts.
+    async fn snapshot(&self, target: &Target, login: Option<&Login>) -> Result<SnapshotStream, Error>;
+
+    /// Reads keys linearizably. Returns fewer than the limit if their values are so large that a full page times out.
+    async fn keys(&self, through: &[Target], range: &KeyRange) -> Result<KeyPage, Error>;
+
+    /// Lists leases by ascending ID. A lease that expires during the call is left out.
+    async fn leases(&self, through: &[Target], part: Part) -> Result<Page<FoundLease>, Error>;
+
+    /// Lists users with their roles.
+    async fn users(&self, through: &[Target], part: Part) -> Result<Page<User>, Error>;
+
+    /// Lists roles with their permissions.
+    async fn roles(&self, through: &[Target], part: Part) -> Result<Page<Role>, Error>;
+}
+
+/// Changes to a cluster's own data: keys, leases, users and roles. These are the only changes that handlers make directly.
+#[async_trait]
+pub trait DataWriter: Send + Sync + 'static {
+    /// Changes a key or revokes a lease. Returns false if the key was modified since it was read.
+    async fn edit(&self, through: &[Target], edit: &Edit) -> Result<bool, Error>;
+
+    /// Changes a user or a role. Fails with [`Error::NoSuchRole`], and changes nothing, if a user is given an unknown role.
+    async fn change_users(&self, through: &[Target], change: &Change) -> Result<(), Error>;
+}
+
+/// Changes to the cluster itself (membership, leadership, alarms, space and authentication), and the waits that they need.
+#[async_trait]
+pub trait ClusterAdmin: ClusterReader {
+    /// Waits until the member serves its peers at `peer`; false where it does not within `longest`. `certificates` are its
+    /// own.
+    async fn serves_peers(&self, peer: SocketAddr, certificates: &MemberCertificates, longest: Duration) -> bool;
+
+    /// Waits until each of `members` has passed on to the leader what it was asked before; false where one has not within
+    /// `longest`.
+    async fn have_passed_on(&self, members: &[Target], longest: Duration) -> bool;
+
+    /// Adds a member that serves its peers at `peer_url`, and answers its ID. Where a member with that URL is
+    /// there already, its ID, whether it is a learner or not. etcd 3.3 has no learners and adds a voter: a cluster of one
+    /// serves no client from then until the second has started.
+    ///
+    /// etcd refuses with [`Error::TooManyLearners`] a second learner, and with
+    /// [`Error::UnsafeReconfiguration`] where a voter is away, or came back less than 5 s ago.
+    async fn add_member(&self, through: &[Target], peer_url: &str, learner: bool) -> Result<u64, Error>;
+
+    /// Makes a learner a voter, and answers whether it did; not where the member is listed as a voter already, which
+    /// before 3.6 is no proof that it has a vote. [`Error::NotInSync`] while it lags behind the leader or did not start yet,
+    /// [`Error::NoSuchMember`] where it is not in the cluster.
+    async fn promote_member(&self, through: &[Target], id: u64) -> Result<bool, Error>;
+
+    /// Takes a member out of the cluster. [`Error::UnsafeReconfiguration`] where the others would have no
+    /// quorum. Ask another member than the one that goes, and move leadership away from it first.
+    async fn remove_member(&self, through: &[Target], id: u64) -> Result<(), Error>;
+
+    /// Makes `peer_url` the only one at which the cluster looks for the member. [`Error::NoSuchMember`] where it is not in
+    /// the cluster. Not for learners: before 3.6 etcd forgets that they are.
+    async fn update_member(&self, through: &[Target], id: u64, peer_url: &str) -> Result<(), Error>;
+
+    /// Hands leadership from the member at `leader` to the voter `to`, and waits until it leads.
+    /// [`Error::NotLeader`] where `leader` does not lead (any more): ask again which member does.
+    async fn move_leader(&self, leader: &Target, to: u64) -> Result<(), Error>;
+
+    /// Clears one alarm. Its cause is not looked at: etcd raises it again with the next write that is too much.
+    async fn disarm(&self, through: &[Target], alarm: &Alarm) -> Result<(), Error>;
+
+    /// Makes all `members` keep a raft snapshot of a moment after this call began, by entries in the log that change
+    /// nothing. It takes seconds; clients go on meanwhile. All must serve, have a vote, and make a raft snapshot after
+    /// `snapshot_count` entries at the latest. See [`must_age`](crate::must_age) for why.
+    async fn age_log(&self, members: &[Target], snapshot_count: u64) -> Result<(), Error>;
+
+    /// Drops the history before `revision`, and waits up to two minutes until the asked member has freed it;
+    /// where it was compacted before, nothing is waited for. [`Error::FutureRevision`] for one that is not
+    /// there yet.
+    async fn compact(&self, through: &[Target], revision: i64) -> Result<(), Error>;
+
+    /// Gives the free pages of the member's database back to the file system, in up to ten minutes. It serves no
+    /// client meanwhile; etcd finishes it even where the answer is not waited for.
+    async fn defragment(&self, target: &Target) -> Result<(), Error>;
+
+    /// Makes the user root with this password and the role root, and turns auth on. Where auth is on, sets
+    /// the password. The password is also used as by [`log_in_with`](ClusterReader::log_in_with) from then on.
+    async fn enable_auth(&self, through: &[Target], root_password: &str) -> Result<(), Error>;
+
+    /// Turns auth off. Users and roles stay.
+    async fn disable_auth(&self, through: &[Target]) -> Result<(), Error>;
+
+    /// Gives the user root this password; [`Error::NoRootUser`] where there is none yet. Root's clients log in
+    /// anew, unless auth is on and it is the password already.
+    async fn set_root_password(&self, through: &[Target], password: &str) -> Result<(), Error>;
+}

@@ -1,0 +1,47 @@
+//! The disks and logs of the machines that members run on, for the monitor and the handlers.
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cetcd_controller::World;
+use cetcd_core::{
+    Instance,
+    disk::merged,
+    member::{LogPage, LogRange},
+};
+use cetcd_monitor::{Disk, Disks};
+use cetcd_runtime_process::{Place, measure};
+use cetcd_service::{LogError, MemberLogs};
+
+/// How long an observation of file systems may take.
+const DISKS_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The machines of the service and its members.
+pub struct Hosts {
+    /// Provides the runtime of each instance.
+    pub world: World,
+    /// The folders whose file systems are watched.
+    pub places: Vec<Place>,
+}
+
+#[async_trait]
+impl Disks for Hosts {
+    async fn measure(&self) -> Vec<Disk> {
+        let places = self.places.clone();
+        // One that does not answer, as a network's may, does not delay the others.
+        let own = tokio::task::spawn_blocking(move || measure(&places));
+        let own = tokio::time::timeout(DISKS_TIMEOUT, own);
+        let of_members = tokio::time::timeout(DISKS_TIMEOUT, self.world.members.disks());
+        let (own, of_members) = tokio::join!(own, of_members);
+        let own = own.ok().and_then(Result::ok).unwrap_or_default();
+        merged(own.into_iter().chain(of_members.ok().and_then(Result::ok).unwrap_or_default()))
+    }
+}
+
+#[async_trait]
+impl MemberLogs for Hosts {
+    async fn read(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, LogError> {
+        let world = self.world.of(instance).ok_or(LogError::NoRuntime)?;
+        world.members.log(&instance.id, ordinal, range).await.map_err(|error| LogError::Runtime(error.into()))
+    }
+}
