@@ -12,7 +12,6 @@ use cetcd_core::{
     observed::Serving,
     status::MemberRecord,
 };
-use cetcd_etcd::{Binaries, Installer};
 use cetcd_fakes::{Responses, no_response};
 use cetcd_service::{BackupStorage, LogError, MemberLogs, Transferred};
 
@@ -89,28 +88,6 @@ impl Responses for Etcd {
 impl MemberLogs for Etcd {
     async fn read(&self, _: &Instance, _: u32, _: LogRange) -> Result<LogPage, LogError> {
         Ok(LogPage::default())
-    }
-}
-
-/// The one version, which nothing runs.
-pub struct Versions;
-
-#[async_trait]
-impl Installer for Versions {
-    fn binaries(&self, _: &EtcdVersion) -> Option<Binaries> {
-        Some(Binaries { etcd: "etcd".into(), etcdctl: None, etcdutl: None })
-    }
-
-    async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
-        Err(cetcd_etcd::Error::NeverOffered { version: version.clone(), why: "it is simulated" })
-    }
-
-    fn installed(&self) -> Vec<EtcdVersion> {
-        vec![VERSION]
-    }
-
-    fn available(&self) -> Vec<EtcdVersion> {
-        vec![VERSION]
     }
 }
 

@@ -14,7 +14,7 @@ use cetcd_controller::{
     backups::{BackupMetrics, Slots},
 };
 use cetcd_core::{Entropy, InstanceId, clock::SystemClock, network::Networks, policies::Policies};
-use cetcd_fakes::FakeCluster;
+use cetcd_fakes::{FakeCluster, FakeVersions};
 use cetcd_gateway::Gateway;
 use cetcd_monitor::Monitor;
 use cetcd_service::{
@@ -31,7 +31,7 @@ use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
 use super::{
     copies,
-    etcd::{Etcd, Storage, Versions},
+    etcd::{Etcd, Storage, VERSION},
     members::Members,
 };
 
@@ -114,7 +114,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         entropy: Arc::new(SystemEntropy),
         networks: Arc::new(Networks::default()),
         regions: vec![REGION.to_owned()],
-        versions: Arc::new(Versions),
+        versions: Arc::new(FakeVersions::all_installed(&[VERSION])),
         images: Vec::new(),
         clusters: cluster.clusters(),
         writer: cluster,

@@ -71,8 +71,7 @@ use cetcd_store::{
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use cetcd_etcd::{Binaries, Installer};
-use cetcd_fakes::FakeCluster;
+use cetcd_fakes::{FakeCluster, FakeVersions};
 use cetcd_monitor::Monitor;
 use inspect::Clusters;
 
@@ -137,7 +136,10 @@ impl Bench {
             entropy: Arc::clone(&numbers) as Arc<dyn Entropy>,
             networks: Arc::new(networks()),
             regions: vec![REGION.to_owned(), "ap-shanghai".to_owned(), "on-premises".to_owned()],
-            versions: Arc::new(Versions),
+            versions: Arc::new(FakeVersions {
+                installed: vec![EtcdVersion::new(3, 5, 16)],
+                available: vec![EtcdVersion::new(3, 4, 23), EtcdVersion::new(3, 5, 16), EtcdVersion::new(3, 5, 16)],
+            }),
             monitor: Monitor::new(
                 Arc::clone(&view),
                 cluster.clusters(),
@@ -352,27 +354,6 @@ impl BackupStorage for Storage {
 
     fn transferred(&self, what: &str) -> Option<Transferred> {
         self.transfers.lock().unwrap().get(what).copied()
-    }
-}
-
-struct Versions;
-
-#[async_trait]
-impl Installer for Versions {
-    fn binaries(&self, version: &EtcdVersion) -> Option<Binaries> {
-        (version.minor == 5).then(|| Binaries { etcd: "etcd".into(), etcdctl: None, etcdutl: None })
-    }
-
-    async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
-        unreachable!("a handler installs etcd {version}")
-    }
-
-    fn installed(&self) -> Vec<EtcdVersion> {
-        vec![EtcdVersion::new(3, 5, 16)]
-    }
-
-    fn available(&self) -> Vec<EtcdVersion> {
-        vec![EtcdVersion::new(3, 4, 23), EtcdVersion::new(3, 5, 16), EtcdVersion::new(3, 5, 16)]
     }
 }
 

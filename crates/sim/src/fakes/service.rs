@@ -6,12 +6,11 @@ use async_trait::async_trait;
 use cetcd_cluster::Target;
 use cetcd_controller::{World, backups::Backups};
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId,
+    Instance, InstanceId,
     backup::{Finding, Snapshot, TroubleKind},
     member::{LogPage, LogRange},
 };
-use cetcd_etcd::{Binaries, Installer};
-use cetcd_fakes::{FakeCluster, Responses, no_response};
+use cetcd_fakes::{FakeCluster, FakeVersions, Responses, no_response};
 use cetcd_monitor::Monitor;
 use cetcd_service::{
     Accounts, BackupStorage, Charging, KeyAccess, Limits, LogError, MemberLogs, PrometheusCatalogue, Queues,
@@ -49,7 +48,7 @@ pub(crate) fn service(sim: &Sim, world: &World) -> (Service, BoxFuture<'static, 
         timer: Arc::clone(&outside) as _,
         networks: Arc::clone(&world.networks),
         regions: vec![REGION.to_owned()],
-        versions: Arc::clone(&outside) as _,
+        versions: Arc::new(FakeVersions::all_installed(&VERSIONS)),
         images: Vec::new(),
         clusters: cluster.clusters(),
         writer: cluster,
@@ -77,25 +76,6 @@ impl Timer for Outside {
         let until = self.0.state().now.saturating_add(duration.as_millis().try_into().unwrap_or(i64::MAX));
         // The schedule polls every request in turn, so no waker is needed.
         std::future::poll_fn(|_| if self.0.state().now < until { Poll::Pending } else { Poll::Ready(()) }).await;
-    }
-}
-
-#[async_trait]
-impl Installer for Outside {
-    fn binaries(&self, _: &EtcdVersion) -> Option<Binaries> {
-        None
-    }
-
-    async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
-        unreachable!("a handler installs etcd {version}")
-    }
-
-    fn installed(&self) -> Vec<EtcdVersion> {
-        self.available()
-    }
-
-    fn available(&self) -> Vec<EtcdVersion> {
-        VERSIONS.to_vec()
     }
 }
 
