@@ -11,6 +11,7 @@ use std::{
 use anyhow::{Context, Result, bail};
 use cetcd_controller::{Controller, Metrics, Options};
 use cetcd_core::InstanceId;
+use cetcd_fakes::{FakeCluster, FakeVersions};
 use cetcd_gateway::Replica;
 use cetcd_server::{
     serve::{
@@ -28,7 +29,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::{
     copies,
-    etcd::{Etcd, Storage, Versions},
+    etcd::{Etcd, Storage, VERSION},
     members::Members,
 };
 
@@ -91,18 +92,20 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
 
 fn data_plane(members: &Arc<Members>) -> DataPlane {
     let etcd = Etcd::new(Arc::clone(members), metrics_text());
+    let cluster = FakeCluster::new(Arc::clone(&etcd) as _);
     DataPlane {
         runtime: Runtime {
             members: Arc::clone(members) as _,
             endpoints: Arc::clone(members) as _,
             software: Arc::clone(members) as _,
         },
-        admin: Arc::clone(&etcd) as _,
-        members: Arc::clone(&etcd) as _,
-        clusters: etcd,
+        admin: Arc::clone(&cluster) as _,
+        clusters: cluster.clusters(),
+        writer: cluster,
+        logs: etcd,
         backups: Arc::new(Storage),
         storage: Arc::new(Storage),
-        versions: Arc::new(Versions),
+        versions: Arc::new(FakeVersions::all_installed(&[VERSION])),
     }
 }
 

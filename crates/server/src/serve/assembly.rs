@@ -4,12 +4,13 @@
 use std::sync::{Arc, Mutex};
 
 use anyhow::Result;
+use cetcd_cluster::{ClusterAdmin, Clusters, DataWriter};
 use cetcd_controller::{World, backups::Backups};
-use cetcd_etcd::{EtcdOperator, Installer};
+use cetcd_etcd::Installer;
 use cetcd_gateway::Gateway;
-use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_monitor::Monitor;
 use cetcd_runtime::{Endpoints, Members, Software};
-use cetcd_service::{BackupStorage, LiveClusters, Service};
+use cetcd_service::{BackupStorage, MemberLogs, Service};
 use cetcd_store::view::View;
 use prometheus_client::registry::Registry;
 use tokio_util::sync::CancellationToken;
@@ -32,11 +33,13 @@ pub struct DataPlane {
     /// Runs the clusters.
     pub runtime: Runtime,
     /// The controller's access to clusters.
-    pub admin: Arc<dyn EtcdOperator>,
-    /// The monitor's access to members.
-    pub members: Arc<dyn LiveMembers>,
-    /// The handlers' access to clusters.
-    pub clusters: Arc<dyn LiveClusters>,
+    pub admin: Arc<dyn ClusterAdmin>,
+    /// How the handlers and the monitor read clusters.
+    pub clusters: Clusters,
+    /// How the handlers change keys and users.
+    pub writer: Arc<dyn DataWriter>,
+    /// The logs of members.
+    pub logs: Arc<dyn MemberLogs>,
     /// The controller's access to backups.
     pub backups: Arc<dyn Backups>,
     /// The handlers' access to backups.
@@ -66,11 +69,12 @@ pub async fn assemble(
     let dir = settings.data_dir.clone();
     let (base, follow_view) = open(settings, dir, state).await?;
     let accounts = root::open_accounts(&base, stop).await?;
-    let DataPlane { runtime, admin, members, clusters, backups, storage, versions } = data_plane(&base.view);
+    let DataPlane { runtime, admin, clusters, writer, logs, backups, storage, versions } = data_plane(&base.view);
     let mut registry = Registry::default();
-    let world = World { admin, ..world(&base, Some(runtime), backups, &mut registry).await? };
-    let monitor = monitor(&base, Arc::clone(&members), &mut registry);
-    let service = Service { versions, ..service(&base, (members, clusters), storage, &monitor, &accounts)? };
+    let world =
+        World { reader: Arc::clone(&admin) as _, admin, ..world(&base, Some(runtime), backups, &mut registry).await? };
+    let monitor = monitor(&base, clusters.clone(), &mut registry);
+    let service = Service { versions, writer, ..service(&base, (clusters, logs), storage, &monitor, &accounts)? };
     let options = gateway_options(&base.settings, &base.dir);
     let gateway = Gateway::new(options, service, accounts, Arc::new(Mutex::new(registry)))?;
     tokio::spawn(guarded(follow_view, stop.clone()));

@@ -71,13 +71,13 @@ use cetcd_store::{
 use jiff::Timestamp;
 use tokio_util::sync::CancellationToken;
 
-use cetcd_etcd::{Binaries, Installer};
-use cetcd_monitor::{LiveMembers, Monitor};
+use cetcd_fakes::{FakeCluster, FakeVersions};
+use cetcd_monitor::Monitor;
 use inspect::Clusters;
 
 use crate::{
-    Access, Accounts, BackupStorage, Context, Handler, KeyAccess, Limits, LiveClusters, PrometheusCatalogue, Queues,
-    RequestStore, Service, TokioTimer, Transferred, accounts::keys,
+    Access, Accounts, BackupStorage, Context, Handler, KeyAccess, Limits, PrometheusCatalogue, Queues, RequestStore,
+    Service, TokioTimer, Transferred, accounts::keys,
 };
 
 pub const ACCOUNT: &str = "100000000001";
@@ -88,7 +88,6 @@ pub struct Bench {
     pub service: Service,
     pub store: Arc<Racing>,
     pub sealer: Sealer,
-    pub metrics: Arc<Mutex<Result<String, String>>>,
     pub clusters: Arc<Clusters>,
     /// What moves, by object or restore.
     pub transfers: Arc<Mutex<HashMap<String, Transferred>>>,
@@ -120,10 +119,10 @@ impl Bench {
         let store = Arc::new(Racing::default());
         let (view, follow) = View::follow(Arc::clone(&store) as Arc<dyn Store>).await.unwrap();
         let sealer = Sealer::new(&MasterKey::from_bytes([7; 32]));
-        let metrics = Arc::new(Mutex::new(Ok(String::new())));
         let numbers = Arc::new(Numbers::default());
         let clock = Arc::new(ByHand::default());
         let clusters = Arc::new(Clusters::default());
+        let cluster = FakeCluster::new(Arc::clone(&clusters) as _);
         let transfers: Arc<Mutex<HashMap<String, Transferred>>> = Arc::default();
         keys::ensure_root(store.as_ref(), &Numbers::starting_at(1 << 40), &sealer, at(0)).await.unwrap();
         let accounts = Accounts::open(Arc::clone(&store) as Arc<dyn Store>, sealer.clone(), CancellationToken::new());
@@ -137,15 +136,19 @@ impl Bench {
             entropy: Arc::clone(&numbers) as Arc<dyn Entropy>,
             networks: Arc::new(networks()),
             regions: vec![REGION.to_owned(), "ap-shanghai".to_owned(), "on-premises".to_owned()],
-            versions: Arc::new(Versions),
+            versions: Arc::new(FakeVersions {
+                installed: vec![EtcdVersion::new(3, 5, 16)],
+                available: vec![EtcdVersion::new(3, 4, 23), EtcdVersion::new(3, 5, 16), EtcdVersion::new(3, 5, 16)],
+            }),
             monitor: Monitor::new(
                 Arc::clone(&view),
-                Arc::new(Answering(Arc::clone(&metrics))),
+                cluster.clusters(),
                 Arc::clone(&clock) as Arc<dyn Clock>,
                 cetcd_monitor::Options::default(),
             ),
-            members: Arc::new(Answering(Arc::clone(&metrics))),
-            clusters: Arc::clone(&clusters) as Arc<dyn LiveClusters>,
+            clusters: cluster.clusters(),
+            writer: cluster,
+            logs: Arc::clone(&clusters) as _,
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
             storage: Arc::new(Storage { snapshots: Vec::new(), transfers: Arc::clone(&transfers) }),
@@ -158,7 +161,7 @@ impl Bench {
             prometheus,
             queues: Queues::default(),
         };
-        Self { service, store, sealer, metrics, clusters, transfers, numbers, clock, following: tokio::spawn(follow) }
+        Self { service, store, sealer, clusters, transfers, numbers, clock, following: tokio::spawn(follow) }
     }
 
     /// Asks as the usual caller.
@@ -340,7 +343,7 @@ pub struct Storage {
 
 #[async_trait]
 impl BackupStorage for Storage {
-    async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, String> {
+    async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, crate::Unlisted> {
         let is_listed = |one: &&Snapshot| one.instance == *instance && one.bucket.as_deref() == bucket;
         Ok(self.snapshots.iter().filter(is_listed).cloned().collect())
     }
@@ -351,37 +354,6 @@ impl BackupStorage for Storage {
 
     fn transferred(&self, what: &str) -> Option<Transferred> {
         self.transfers.lock().unwrap().get(what).copied()
-    }
-}
-
-struct Versions;
-
-#[async_trait]
-impl Installer for Versions {
-    fn binaries(&self, version: &EtcdVersion) -> Option<Binaries> {
-        (version.minor == 5).then(|| Binaries { etcd: "etcd".into(), etcdctl: None, etcdutl: None })
-    }
-
-    async fn install(&self, version: &EtcdVersion) -> cetcd_etcd::Result<Binaries> {
-        unreachable!("a handler installs etcd {version}")
-    }
-
-    fn installed(&self) -> Vec<EtcdVersion> {
-        vec![EtcdVersion::new(3, 5, 16)]
-    }
-
-    fn available(&self) -> Vec<EtcdVersion> {
-        vec![EtcdVersion::new(3, 4, 23), EtcdVersion::new(3, 5, 16), EtcdVersion::new(3, 5, 16)]
-    }
-}
-
-struct Answering(Arc<Mutex<Result<String, String>>>);
-
-#[async_trait]
-impl LiveMembers for Answering {
-    async fn metrics(&self, _instance: &Instance, member: &MemberRecord) -> Result<String, String> {
-        let text = self.0.lock().unwrap().clone()?;
-        Ok(text.replace("MEMBER", &format!("Of{}", member.ordinal)))
     }
 }
 

@@ -64,7 +64,7 @@ impl Handler<ScanEtcdBackups> for Service {
         for bucket in &buckets {
             match self.storage.list(id, *bucket).await {
                 Ok(found) => stored.extend(found),
-                Err(reason) => unreadable.push(reason),
+                Err(error) => unreadable.push(error.to_string()),
             }
         }
         if unreadable.len() == buckets.len() {

@@ -15,7 +15,7 @@ use crate::Service;
 #[async_trait]
 pub trait BackupStorage: Send + Sync + 'static {
     /// Lists the complete snapshots of an instance in `bucket`, or in the default location.
-    async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, String>;
+    async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, Unlisted>;
 
     /// Looks for a stored snapshot's objects.
     async fn locate(&self, snapshot: &Snapshot) -> Finding;
@@ -24,6 +24,11 @@ pub trait BackupStorage: Send + Sync + 'static {
     /// a listing, so it must not wait.
     fn transferred(&self, what: &str) -> Option<Transferred>;
 }
+
+/// Backup storage could not be listed, so its content is unknown.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct Unlisted(pub Box<dyn std::error::Error + Send + Sync>);
 
 /// The progress of an upload or a download.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
