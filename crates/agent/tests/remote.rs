@@ -255,7 +255,13 @@ async fn a_snapshot_comes_to_the_agent_whole_and_is_used_up() {
     let file = fixture.dir.path().join("plain.db");
     let bytes: Vec<u8> = (0..3_000_000_usize).map(|place| u8::try_from(place % 251).unwrap()).collect();
     std::fs::write(&file, bytes).unwrap();
-    let new = NewData { ordinal: 0, peer_url: String::new(), initial_cluster: String::new(), token: String::new() };
+    let new = NewData {
+        ordinal: 0,
+        peer_url: String::new(),
+        initial_cluster: String::new(),
+        token: String::new(),
+        raft_index: 0,
+    };
     let from = PlainSnapshot { file: file.clone(), version: VERSION, raise_by: 1 };
     fixture.remote.make_data(&id(), &from, &[new]).await.unwrap();
     assert_eq!(fixture.asked(), [format!("3000000 bytes, whole: true, for 1 as {VERSION}")]);

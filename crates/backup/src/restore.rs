@@ -39,6 +39,8 @@ pub struct RestoredMember {
     pub initial_cluster: String,
     /// The new cluster's token, never that of another; the same for all members.
     pub token: String,
+    /// The Raft index at which its log begins; the same for all members. With 0 the tool's own index stays.
+    pub raft_index: u64,
     /// Its data directory. Must not be there, or be empty.
     pub data_dir: PathBuf,
 }
@@ -130,7 +132,13 @@ impl RestoreTool {
             arguments.push("--mark-compacted".to_owned());
         }
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
-        self.run(&arguments, Some(made.work_dir.path()), LIMIT).await.map(drop)
+        self.run(&arguments, Some(made.work_dir.path()), LIMIT).await?;
+        if member.raft_index == 0 {
+            return Ok(());
+        }
+        let (data, index) = (made.unnamed(), member.raft_index);
+        let raised = tokio::task::spawn_blocking(move || cetcd_etcd::raft_index::raise(&data, index)).await;
+        raised.map_err(io::Error::from).flatten().map_err(Error::io(format!("set the Raft index of {}", member.name)))
     }
 
     /// Runs it to its end; answers what it said. By the folder that it `writes_to` it is found should this process die.

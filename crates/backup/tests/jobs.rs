@@ -75,7 +75,7 @@ async fn a_tool_ends_with_its_instance_or_once_no_process_waits_for_it() {
     fs::remove_file(dir.join("pid")).unwrap();
     let tool = RestoreTool::find(&VERSION, &binaries).await.unwrap();
     let (name, peer_url, initial_cluster, token) = Default::default();
-    let member = RestoredMember { name, peer_url, initial_cluster, token, data_dir: dir.join("0/data") };
+    let member = RestoredMember { name, peer_url, initial_cluster, token, raft_index: 0, data_dir: dir.join("0/data") };
     let mut restoring = Box::pin(tool.restore(&plain, &member, None));
     let runs = begun(dir, &mut restoring).await;
     jobs::end_orphans(dir).unwrap();

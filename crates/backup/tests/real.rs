@@ -223,6 +223,7 @@ async fn there_and_back(version: EtcdVersion) {
     spec.start = Start::Existing;
     let folder = work.path().join("member");
     let restored = RestoredMember {
+        raft_index: 1 << 50,
         name: spec.name(),
         peer_url: format!("https://{}", spec.peer),
         initial_cluster: spec.initial_cluster.clone(),
@@ -295,6 +296,7 @@ fn three(work: &Path) -> Vec<RestoredMember> {
     let url = |n: u32| format!("https://127.0.0.1:{}", 10_001 + n);
     let all: Vec<String> = (0..3).map(|n| format!("member-{n}={}", url(n))).collect();
     let member = |n: u32| RestoredMember {
+        raft_index: 0,
         name: format!("member-{n}"),
         peer_url: url(n),
         initial_cluster: all.join(","),

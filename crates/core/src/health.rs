@@ -231,6 +231,9 @@ fn why_closed(observed: &Observed) -> Reason {
 
 /// Why no more clients can connect. How many there are is reported in steps: with each figure the record would be written anew.
 fn crowded(observed: &Observed) -> Option<Fact> {
+    if let Some(limit) = observed.endpoint.reached_file_limit {
+        return Some(Fact::EndpointOutOfFiles { limit });
+    }
     let (open, limit) = observed.endpoint.crowded?;
     Some(if open * 10 > limit * 9 { Fact::ConnectionsNearlyUsed { limit } } else { Fact::ConnectionsRefused { limit } })
 }

@@ -86,7 +86,8 @@ impl RunConfig {
         let trust = if self.trust == 0 { String::new() } else { format!(" trust={}", self.trust) };
         // So is what was not chosen.
         let tuning: Vec<String> = self.tuning.flags().map(|(flag, value)| format!(" {flag}={value}")).collect();
-        let tuning = tuning.concat();
+        let checkpoints = self.tuning.lease_checkpoints.map(|on| format!(" lease-checkpoints={on}"));
+        let tuning = tuning.concat() + &checkpoints.unwrap_or_default();
         format!(
             "{} https={} client-cert-auth={} compaction={compaction} quota={} limits={limits}{trust}{tuning}",
             self.version, self.security.https, self.security.client_cert_auth, self.quota_bytes

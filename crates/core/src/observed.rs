@@ -267,6 +267,8 @@ pub struct ObservedEndpoint {
     pub trouble: Option<String>,
     /// Where next to no more connections can come, or some were refused lately: how many there are, and may be.
     pub crowded: Option<(u64, u64)>,
+    /// The limit of open files, if connections were recently refused because of it.
+    pub reached_file_limit: Option<u64>,
     /// Whether anything of it (a route) is left.
     pub routed: bool,
     /// The members that it passes connections to.

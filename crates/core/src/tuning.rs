@@ -2,6 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::EtcdVersion;
+
 /// What every member is started with in place of etcd's defaults; absent where the default stands.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -16,6 +18,9 @@ pub struct Tuning {
     pub heartbeat_interval: Option<u64>,
     /// After how long without one a member stands for election, in milliseconds.
     pub election_timeout: Option<u64>,
+    /// Whether the remaining TTL of long leases survives restarts and leader changes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub lease_checkpoints: Option<bool>,
 }
 
 /// etcd's defaults, but for the number of entries: there it is the default of 3.6 for every version, which takes a tenth of
@@ -26,6 +31,7 @@ const DEFAULTS: Tuning = Tuning {
     snapshot_count: Some(10_000),
     heartbeat_interval: Some(100),
     election_timeout: Some(1000),
+    lease_checkpoints: Some(true),
 };
 
 /// etcd refuses to start where a member stands for election after fewer heartbeats.
@@ -47,12 +53,20 @@ impl Tuning {
             snapshot_count: self.snapshot_count.or(other.snapshot_count),
             heartbeat_interval: self.heartbeat_interval.or(other.heartbeat_interval),
             election_timeout: self.election_timeout.or(other.election_timeout),
+            lease_checkpoints: self.lease_checkpoints.or(other.lease_checkpoints),
         }
     }
 
     /// After how many entries a member makes a raft snapshot.
     pub fn snapshot_count(self) -> u64 {
         self.in_full().snapshot_count.unwrap_or_default()
+    }
+
+    /// Whether members of this version checkpoint leases. Before 3.4.31 and 3.5.13, a deposed leader can still write
+    /// checkpoints, so the setting takes effect only after an upgrade.
+    pub fn checkpoints_leases(self, version: &EtcdVersion) -> bool {
+        let first = if version.at_least(3, 5) { EtcdVersion::new(3, 5, 13) } else { EtcdVersion::new(3, 4, 31) };
+        *version >= first && self.in_full().lease_checkpoints == Some(true)
     }
 
     /// The least election timeout for the heartbeat interval, in milliseconds, where the chosen one is less.

@@ -130,6 +130,9 @@ pub struct RouteStatus {
     /// Whether next to no more can come, or some were refused in the last minute.
     #[serde(default)]
     pub crowded: bool,
+    /// The limit of open files, if connections were recently refused because of it.
+    #[serde(default)]
+    pub reached_file_limit: Option<u64>,
     /// Connections accepted since the process began.
     pub accepted: u64,
     /// Connections closed since there were too many.

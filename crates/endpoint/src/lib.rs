@@ -13,6 +13,7 @@ pub mod files;
 
 mod admission;
 mod backends;
+mod descriptors;
 mod gate;
 mod pause;
 pub mod places;

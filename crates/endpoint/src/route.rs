@@ -23,6 +23,7 @@ use crate::{
     Options,
     admission::Admission,
     backends::{Backends, Farewell},
+    descriptors::Shortage,
     files::{PublicStatus, Route, RouteStatus},
     gate::Gate,
     pause::{Pausable, Paused},
@@ -77,6 +78,7 @@ struct Shared {
     gate: Gate,
     admission: Admission,
     places: Arc<Places>,
+    shortage: Shortage,
     closed: CancellationToken,
     /// How often certificates were revoked: connections from before the last time are ended.
     revocations: watch::Sender<u64>,
@@ -121,6 +123,7 @@ impl RouteServer {
             gate: Gate::default(),
             admission: Admission::new(options.max_connections / 2),
             places: Places::new(options.max_connections),
+            shortage: Shortage::default(),
             closed: CancellationToken::new(),
             revocations: watch::Sender::new(route.revocations),
             connections: TaskTracker::new(),
@@ -192,6 +195,7 @@ impl RouteServer {
             connections: self.shared.places.taken() as u64,
             limit: self.shared.places.limit() as u64,
             crowded: self.shared.places.is_crowded(),
+            reached_file_limit: self.shared.shortage.reached_limit(),
             accepted: counters.accepted.load(Ordering::Relaxed),
             refused: counters.refused.load(Ordering::Relaxed),
             failed: counters.failed.load(Ordering::Relaxed),
@@ -258,7 +262,13 @@ fn spawn_accept(listener: TcpListener, way: Way, shared: Arc<Shared>) -> JoinHan
 
 async fn accept(listener: TcpListener, way: Way, shared: Arc<Shared>) {
     loop {
-        match listener.accept().await {
+        let accepted = listener.accept().await;
+        let is_short = shared.shortage.affects(accepted.as_ref().map(|(client, _)| client));
+        match accepted {
+            Ok(_) if is_short => {
+                shared.counters.accepted.fetch_add(1, Ordering::Relaxed);
+                shared.counters.refused.fetch_add(1, Ordering::Relaxed);
+            }
             Ok((_, peer)) if way == Way::Public && !shared.admission.admits(peer.ip()) => {
                 debug!(instance = shared.instance, %peer, "its network is not allowed");
             }
@@ -346,6 +356,11 @@ async fn pass_on(
             () = shared.closed.cancelled() => return true,
             connected = connect(address, shared.options.connect_timeout) => connected,
         };
+        // The member is not at fault, and no other would do better.
+        if shared.shortage.affects(connected.as_ref()) {
+            shared.counters.refused.fetch_add(1, Ordering::Relaxed);
+            return true;
+        }
         let mut backend = match connected {
             Ok(backend) => backend,
             Err(error) => {

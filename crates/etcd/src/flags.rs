@@ -13,7 +13,7 @@ use cetcd_core::{
 
 /// Counts the releases that start members otherwise than the one before, with the same desired state. One that changes a flag
 /// raises it: members that an earlier release started then restart in the maintenance window.
-pub const REVISION: u32 = 4;
+pub const REVISION: u32 = 5;
 
 /// The arguments, without the program itself, that `spec.run.version` of etcd is to be started with.
 pub fn command_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> {
@@ -100,9 +100,18 @@ fn for_version(flags: &mut Flags, run: &RunConfig) {
         // The default of 3.5: a member that was cut off does not depose a healthy leader on its return.
         flags.set("pre-vote", true);
     }
+    let checkpoints_leases = run.tuning.checkpoints_leases(version);
     if version.at_least(3, 6) {
-        flags.set("feature-gates", "CompactHashCheck=true,InitialCorruptCheck=true");
+        let mut gates = vec!["CompactHashCheck=true", "InitialCorruptCheck=true"];
+        gates.extend(checkpoints_leases.then_some("LeaseCheckpoint=true"));
+        // Checkpoints are always persisted once every member runs 3.6. The gate covers the upgrade from 3.5.
+        gates.extend((checkpoints_leases && !version.at_least(3, 7)).then_some("LeaseCheckpointPersist=true"));
+        flags.set("feature-gates", gates.join(","));
     } else {
+        if checkpoints_leases {
+            flags.set("experimental-enable-lease-checkpoint", true);
+            flags.set("experimental-enable-lease-checkpoint-persist", true);
+        }
         // Refuses to serve data that differs from the other members'. Before 3.4.4 it asks the peers without
         // their TLS and waits for the time-out of each: it would only delay the start.
         if *version >= EtcdVersion::new(3, 4, 4) {
@@ -194,7 +203,7 @@ mod tests {
     fn a_change_of_what_members_are_started_with_counts_as_a_revision() {
         assert_eq!(
             (REVISION, digest()),
-            (4, 0x0ca9_d4a0_b8ba_b331),
+            (5, 0xc37f_e67a_adc2_9707),
             "raise REVISION by one, and put both numbers here"
         );
     }
@@ -274,6 +283,18 @@ mod tests {
     }
 
     #[test]
+    fn lease_checkpoints_can_be_turned_off() {
+        for version in ["v3.4.31", "v3.5.16", "v3.6.5", "v3.7.0"] {
+            let has_them =
+                |spec: &MemberSpec| command_arguments(spec, &paths()).concat().to_lowercase().contains("checkpoint");
+            let mut spec = spec(version);
+            assert!(has_them(&spec), "{version}");
+            spec.run.tuning.lease_checkpoints = Some(false);
+            assert!(!has_them(&spec), "{version}");
+        }
+    }
+
+    #[test]
     fn each_version_gets_only_flags_that_it_has() {
         let common: Vec<String> = command_arguments(&spec("v3.5.16"), &paths())
             .into_iter()
@@ -292,16 +313,19 @@ mod tests {
             ),
             (
                 "v3.5.30",
-                "--logger=zap --log-outputs=stderr --snapshot-count=10000 --experimental-initial-corrupt-check=true \
+                "--logger=zap --log-outputs=stderr --snapshot-count=10000 --experimental-enable-lease-checkpoint=true \
+                 --experimental-enable-lease-checkpoint-persist=true --experimental-initial-corrupt-check=true \
                  --experimental-compact-hash-check-enabled=true",
             ),
             (
                 "v3.6.0",
-                "--logger=zap --log-outputs=stderr --feature-gates=CompactHashCheck=true,InitialCorruptCheck=true",
+                "--logger=zap --log-outputs=stderr --feature-gates=CompactHashCheck=true,InitialCorruptCheck=true,\
+                 LeaseCheckpoint=true,LeaseCheckpointPersist=true",
             ),
             (
                 "v3.7.3",
-                "--logger=zap --log-outputs=stderr --feature-gates=CompactHashCheck=true,InitialCorruptCheck=true",
+                "--logger=zap --log-outputs=stderr --feature-gates=CompactHashCheck=true,InitialCorruptCheck=true,\
+                 LeaseCheckpoint=true",
             ),
         ] {
             let arguments = command_arguments(&spec(version), &paths());

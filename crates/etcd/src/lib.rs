@@ -22,6 +22,7 @@ mod pace;
 mod pages;
 mod path;
 mod peer;
+pub mod raft_index;
 mod session;
 mod snapshot;
 #[cfg(feature = "testing")]

@@ -67,7 +67,7 @@ fn newest_log(dir: &Path) -> io::Result<PathBuf> {
 }
 
 /// The next frame's kind and, but for those of entries, data; `None` at the end.
-fn frame(log: &mut impl Read) -> io::Result<Option<(u64, Vec<u8>)>> {
+pub(crate) fn frame(log: &mut impl Read) -> io::Result<Option<(u64, Vec<u8>)>> {
     let mut length = [0; 8];
     match log.read_exact(&mut length) {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(None),
@@ -94,13 +94,13 @@ fn frame(log: &mut impl Read) -> io::Result<Option<(u64, Vec<u8>)>> {
     Ok(Some((number(message, 1)?, data.unwrap_or_default())))
 }
 
-enum Value<'a> {
+pub(crate) enum Value<'a> {
     Number(u64),
     Bytes(&'a [u8]),
 }
 
 /// The number of a field; 0 where it is not there.
-fn number(message: &[u8], wanted: u64) -> io::Result<u64> {
+pub(crate) fn number(message: &[u8], wanted: u64) -> io::Result<u64> {
     let mut found = 0;
     for field in fields(message) {
         if let (field, Value::Number(number)) = field?
@@ -113,7 +113,7 @@ fn number(message: &[u8], wanted: u64) -> io::Result<u64> {
 }
 
 /// The fields of a message in the encoding of protocol buffers, as far as etcd's logs use it.
-fn fields(mut rest: &[u8]) -> impl Iterator<Item = io::Result<(u64, Value<'_>)>> {
+pub(crate) fn fields(mut rest: &[u8]) -> impl Iterator<Item = io::Result<(u64, Value<'_>)>> {
     std::iter::from_fn(move || {
         if rest.is_empty() {
             return None;

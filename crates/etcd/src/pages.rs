@@ -80,6 +80,37 @@ pub fn bucket(file: &File, length: u64, wanted: &str) -> io::Result<Vec<(Vec<u8>
     Ok(entries.into_iter().map(|(key, value, _)| (key, value)).collect())
 }
 
+/// Replaces a value in one of etcd's smaller buckets with one of the same length. Pages have no checksums.
+pub fn overwrite(file: &File, bucket: &str, key: &[u8], value: &[u8]) -> io::Result<()> {
+    let length = file.metadata()?.len();
+    let (page_size, root) = newest_meta(file, length)?;
+    let mut database = Database { file, page_size, pages_left: length / page_size, length };
+    let (at, entry) = locate(&mut database, root, bucket.as_bytes())?;
+    let (at, old) = match u64_at(&entry, 0)? {
+        0 => value_in(entry.get(16..).ok_or_else(broken)?, at + 16, key)?.ok_or_else(broken)?,
+        root => locate(&mut database, root, key)?,
+    };
+    if old.len() == value.len() { file.write_all_at(value, at) } else { Err(broken()) }
+}
+
+/// The file offset and the bytes of a key's value in the tree below `root`.
+fn locate(database: &mut Database<'_>, root: u64, key: &[u8]) -> io::Result<(u64, Vec<u8>)> {
+    let mut found = None;
+    database.leaves(root, 0, &mut |database, page| {
+        found = found.take().or(value_in(&database.page(page)?, page * database.page_size, key)?);
+        Ok(())
+    })?;
+    found.ok_or_else(broken)
+}
+
+/// The same in one leaf page, which begins at the file offset `start`.
+fn value_in(page: &[u8], start: u64, key: &[u8]) -> io::Result<Option<(u64, Vec<u8>)>> {
+    let found = elements(page)?.into_iter().enumerate().find(|(_, (found, ..))| found == key);
+    let Some((n, (_, value, _))) = found else { return Ok(None) };
+    let element = PAGE_HEADER + n * ELEMENT;
+    Ok(Some((start + (element + key.len()) as u64 + u64::from(u32_at(page, element + 4)?), value)))
+}
+
 /// Page size, and root of the newer of the two meta pages.
 fn newest_meta(file: &File, length: u64) -> io::Result<(u64, u64)> {
     let first = meta(file, 0, length);

@@ -331,6 +331,7 @@ impl Endpoint {
             listen,
             serving: status.as_ref().is_some_and(|status| status.serving) && trouble.is_none(),
             crowded: status.as_ref().filter(|status| status.crowded).map(|status| (status.connections, status.limit)),
+            reached_file_limit: status.as_ref().and_then(|status| status.reached_file_limit),
             draining: status.as_ref().map(|status| status.draining.clone()).unwrap_or_default(),
             revocations: status.as_ref().and_then(|status| status.revocations),
             backends: status.map_or(route.backends, |status| status.backends),

@@ -90,6 +90,9 @@ pub struct EndpointView {
     pub trouble: Option<String>,
     /// Where next to no more connections can come, or some were refused lately: how many there are, and may be.
     pub crowded: Option<(u64, u64)>,
+    /// The limit of open files, if connections were recently refused because of it.
+    #[serde(default)]
+    pub reached_file_limit: Option<u64>,
     /// Where it passes connections to.
     pub backends: Vec<SocketAddr>,
     /// Members that are no backends any more and still have clients.

@@ -134,6 +134,9 @@ pub struct NewData {
     pub initial_cluster: String,
     /// The new cluster's token, never that of another; the same for all members.
     pub token: String,
+    /// The Raft index at which the log begins; the same for all members. With 0 the restore tool's own index stays.
+    #[serde(default)]
+    pub raft_index: u64,
 }
 
 /// One observation of the members of an instance.

@@ -116,6 +116,7 @@ impl Launcher for HostSoftware {
             peer_url: new.peer_url,
             initial_cluster: new.initial_cluster,
             token: new.token,
+            raft_index: new.raft_index,
             data_dir: data,
         };
         let members: Vec<RestoredMember> = members.into_iter().map(restored).collect();

@@ -111,6 +111,9 @@ action! {
             /// Time in milliseconds without a heartbeat before the members elect a new leader. Must be at least five
             /// times HeartbeatInterval and at most 50000.
             "ElectionTimeout" election_timeout: Option<u64> => range(50, 50_000), example("1000");
+            /// Whether leases longer than five minutes keep their remaining TTL across restarts and leader changes. On by default.
+            /// Takes effect from etcd 3.4.31 and 3.5.13.
+            "LeaseCheckpoints" lease_checkpoints: Option<bool> => example("true");
             /// Daily window for maintenance that may briefly affect clients, such as `02:00-05:00 Asia/Shanghai`. The
             /// time zone defaults to UTC. An empty string selects the server's default window.
             "MaintenanceWindow" maintenance_window: Option<String> => length(0, 64), example("02:00-05:00");
@@ -156,6 +159,8 @@ action! {
             "HeartbeatInterval" heartbeat_interval: u64 => example("100");
             /// Time in milliseconds without a heartbeat before the members elect a new leader.
             "ElectionTimeout" election_timeout: u64 => example("1000");
+            /// Whether long leases keep their remaining TTL across restarts and leader changes.
+            "LeaseCheckpoints" lease_checkpoints: Option<bool> => example("true");
             /// Settings for automatic history compaction. Null if it is off.
             "AutoCompactionSettings" auto_compaction_settings: Option<EtcdAutoCompactionSettings>;
             /// TLS and client certificate settings.
@@ -172,7 +177,7 @@ action! {
             "AutoUpgrade" auto_upgrade: AutoUpgrade => example("off");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Applied":true,"DiskSize":20,"QuotaBytes":8589934592,"CustomDomains":"","CustomIPs":"","MaxRequestBytes":1572864,"MaxTxnOps":128,"SnapshotCount":10000,"HeartbeatInterval":100,"ElectionTimeout":1000,"SecuritySettings":{"Https":true,"ClientCertAuth":true},"Size":3,"SubnetIds":["subnet-abcd1234"],"ServiceSubnetId":"subnet-abcd1234","MaintenanceWindow":"","AutoUpgrade":"off","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Applied":true,"DiskSize":20,"QuotaBytes":8589934592,"CustomDomains":"","CustomIPs":"","MaxRequestBytes":1572864,"MaxTxnOps":128,"SnapshotCount":10000,"HeartbeatInterval":100,"ElectionTimeout":1000,"LeaseCheckpoints":true,"SecuritySettings":{"Https":true,"ClientCertAuth":true},"Size":3,"SubnetIds":["subnet-abcd1234"],"ServiceSubnetId":"subnet-abcd1234","MaintenanceWindow":"","AutoUpgrade":"off","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -149,5 +149,8 @@ structure! {
         /// Time in milliseconds without a heartbeat before the members elect a new leader. Must be at least five times
         /// HeartbeatInterval and at most 50000.
         "ElectionTimeout" election_timeout: Option<u64> => range(50, 50_000), example("1000");
+        /// Whether leases longer than five minutes keep their remaining TTL across restarts and leader changes. On by default.
+        /// Takes effect from etcd 3.4.31 and 3.5.13.
+        "LeaseCheckpoints" lease_checkpoints: Option<bool> => example("true");
     }
 }

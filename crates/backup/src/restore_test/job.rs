@@ -62,6 +62,7 @@ async fn restore_and_ask(
 ) -> Result<(), Ended> {
     let watch = Instant::now();
     let restored = RestoredMember {
+        raft_index: 0,
         name: member.name(),
         peer_url: member.peer_url(),
         initial_cluster: format!("{}={}", member.name(), member.peer_url()),

@@ -315,6 +315,7 @@ impl Endpoints for Members {
             serving: true,
             trouble: None,
             crowded: None,
+            reached_file_limit: None,
             backends,
             draining: Vec::new(),
             public: None,

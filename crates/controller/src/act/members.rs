@@ -39,7 +39,13 @@ pub(super) async fn add(world: &World, subject: &Subject<'_>, ordinal: u32) -> R
 
 /// Gives the learner its vote. That etcd said so is recorded: the cluster's list alone does not prove it.
 pub(super) async fn promote(world: &World, subject: &Subject<'_>, ordinal: u32, id: u64) -> Result<()> {
-    if !world.admin.promote_member(&subject.targets(), id).await? {
+    // With authentication on, a follower before 3.5.28 and 3.6.6 retries a forwarded promotion in a tight loop for 7 s.
+    let leads = |member: &&ObservedMember| member.serving().is_some_and(|serving| serving.leader);
+    let through = match subject.observed.members.iter().find(leads) {
+        Some(leader) => vec![subject.target(leader.ordinal)?],
+        None => subject.targets(),
+    };
+    if !world.admin.promote_member(&through, id).await? {
         return Ok(());
     }
     let mut status = subject.status.value.clone();

@@ -122,6 +122,13 @@ async fn highest_seen(world: &World, subject: &Subject<'_>, restore: &Restore) -
     Ok(seen.into_iter().max().unwrap_or_default())
 }
 
+/// The highest Raft index of the members that respond; 0 if none does.
+async fn highest_raft_index(world: &World, subject: &Subject<'_>) -> u64 {
+    let targets = subject.targets();
+    let statuses = futures::future::join_all(targets.iter().map(|target| world.admin.status(target))).await;
+    statuses.into_iter().flatten().map(|status| status.raft_index).max().unwrap_or_default()
+}
+
 /// The revision that the keys begin with which a restore makes.
 fn beginning(restoring: &Restoring) -> i64 {
     let contents = restoring.snapshot.as_ref().and_then(|snapshot| snapshot.contents.as_ref());
@@ -166,6 +173,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         id: restore.id.clone(),
         snapshot: Some(Box::new(snapshot.clone())),
         above: highest_seen(world, subject, restore).await?,
+        raft_index: Restoring::first_raft_index(world.clock.now(), highest_raft_index(world, subject).await),
         // A new one, so that members of the old cluster and of the new never take each other for their own.
         token: format!("{id}-{}", world.entropy.lowercase_alphanumeric(12)),
         backed_up: false,
@@ -255,7 +263,13 @@ pub(super) async fn restore_members(world: &World, subject: &Subject<'_>, ordina
     let new_data = |ordinal: &u32| {
         let record = required(status.member(*ordinal), &instance.id.member_name(*ordinal))?;
         let (initial_cluster, token) = (initial_cluster.clone(), begun.token.clone());
-        Ok(NewData { ordinal: *ordinal, peer_url: record.peer_url(), initial_cluster, token })
+        Ok(NewData {
+            ordinal: *ordinal,
+            peer_url: record.peer_url(),
+            initial_cluster,
+            token,
+            raft_index: begun.raft_index,
+        })
     };
     let members: Vec<NewData> = ordinals.iter().map(new_data).collect::<Result<_>>()?;
     let since = world.clock.now();

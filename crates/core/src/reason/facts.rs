@@ -303,6 +303,9 @@ facts! {
     ConnectionsRefused { limit: u64 }
         "connections were refused in the last minute, because one client address used up its share of the {limit} allowed connections"
         / "最近一分钟有连接被拒绝：连接总数上限为 {limit}，某个客户端地址已用完其份额",
+    EndpointOutOfFiles { limit: u64 }
+        "connections were refused in the last minute, because the endpoint process is out of file descriptors (limit {limit}, two for each connection). Raise the limit with `prlimit --nofile`, and for later starts with LimitNOFILE or `ulimit -n`"
+        / "最近一分钟有连接被拒绝：入口进程的文件描述符已用尽（上限 {limit}，每个连接占用两个）。请用 `prlimit --nofile` 调高上限，并通过 LimitNOFILE 或 `ulimit -n` 使其在重启后仍然生效",
     PublicAddressMissing "the instance has no public address yet" / "实例尚无公网地址",
     PublicAddressNotNeeded "the public address is no longer needed" / "不再需要公网地址",
     PublicAddressClosed "the endpoint is not listening on the public address yet" / "入口尚未监听公网地址",

@@ -86,12 +86,25 @@ pub struct Restoring {
     /// restored keys begin far above it.
     #[serde(default)]
     pub above: i64,
+    /// The Raft index at which the restored log begins, above the index in any password token of the replaced cluster. It is 0
+    /// if an earlier release began the restore.
+    #[serde(default)]
+    pub raft_index: u64,
     /// How often what it had made was bad or lost, and was made again: what it replaces is no longer in its place.
     #[serde(default)]
     pub again: Option<Replaced>,
 }
 
 impl Restoring {
+    /// The Raft index for a restore that begins `now`, given the highest index that a member reported.
+    ///
+    /// Members may all be dead, so the time in microseconds is the main bound: no cluster commits a million entries a second.
+    /// The reported index covers a clock that was set back.
+    pub fn first_raft_index(now: Timestamp, reported: u64) -> u64 {
+        const MARGIN: u64 = 1_000_000_000;
+        u64::try_from(now.as_microsecond()).unwrap_or(0).max(reported.saturating_add(MARGIN))
+    }
+
     /// Whether data with this mark is of the cluster that it makes. An earlier release marked it with the restore's ID.
     pub fn has_made(&self, mark: Option<&str>) -> bool {
         mark == Some(self.token.as_str()) || (self.again.is_none() && mark == Some(self.id.as_str()))

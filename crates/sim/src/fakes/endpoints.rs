@@ -116,6 +116,7 @@ impl Endpoints for SimEndpoints {
                 serving: state.host.endpoint_runs,
                 trouble: None,
                 crowded: None,
+                reached_file_limit: None,
                 backends: route.backends.clone(),
                 draining: state.host.draining(instance, route),
                 public: route.public.clone().map(|public| ObservedPublic {

@@ -101,6 +101,7 @@ impl State {
                 cluster_id: self.latched.then_some(NEW),
                 snapshot: None,
                 above: 0,
+                raft_index: 0,
                 again: None,
             });
         }

@@ -85,6 +85,7 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             snapshot_count: tuning.snapshot_count.unwrap_or_default(),
             heartbeat_interval: tuning.heartbeat_interval.unwrap_or_default(),
             election_timeout: tuning.election_timeout.unwrap_or_default(),
+            lease_checkpoints: Some(run.tuning.checkpoints_leases(&run.version)),
             size: spec.cluster.size.into(),
             subnet_ids: spec.cluster.subnet_ids.clone(),
             service_subnet_id: spec.cluster.service_subnet_id.clone(),
@@ -122,6 +123,7 @@ macro_rules! read {
                 snapshot_count: $from.snapshot_count,
                 heartbeat_interval: $from.heartbeat_interval,
                 election_timeout: $from.election_timeout,
+                lease_checkpoints: $from.lease_checkpoints,
             },
         })
     }};

@@ -1,0 +1,50 @@
+//! Keeps connections from using the process's last file descriptors.
+//!
+//! The process needs a few to read its routes and to write the status that reports the shortage.
+
+use std::{
+    io,
+    os::fd::AsRawFd,
+    sync::{Mutex, PoisonError},
+    time::Duration,
+};
+
+use rustix::{
+    io::Errno,
+    process::{Resource, getrlimit},
+};
+use tokio::{net::TcpStream, time::Instant};
+
+const RESERVE: u64 = 16;
+/// How long a shortage is reported after the last refused connection.
+const REPORTED_FOR: Duration = Duration::from_secs(60);
+
+/// When a route last refused a connection for lack of descriptors, and the limit at that time.
+#[derive(Default)]
+pub struct Shortage(Mutex<Option<(Instant, u64)>>);
+
+fn limit() -> u64 {
+    getrlimit(Resource::Nofile).current.unwrap_or(u64::MAX)
+}
+
+impl Shortage {
+    /// Whether a new socket failed for lack of descriptors, or took one of the reserve and must be closed.
+    pub fn affects(&self, socket: Result<&TcpStream, &io::Error>) -> bool {
+        let limit = limit();
+        let is_short = match socket {
+            // The system assigns the lowest free number, so all below it are in use.
+            Ok(socket) => u64::from(socket.as_raw_fd().unsigned_abs()) + RESERVE >= limit,
+            Err(error) => matches!(Errno::from_io_error(error), Some(Errno::MFILE | Errno::NFILE)),
+        };
+        if is_short {
+            *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some((Instant::now(), limit));
+        }
+        is_short
+    }
+
+    /// The limit, if it was reached recently and has not been raised since.
+    pub fn reached_limit(&self) -> Option<u64> {
+        let (at, reached) = (*self.0.lock().unwrap_or_else(PoisonError::into_inner))?;
+        (at.elapsed() < REPORTED_FOR && limit() <= reached).then_some(reached)
+    }
+}
