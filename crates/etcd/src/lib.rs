@@ -10,6 +10,7 @@ pub mod flags;
 pub mod offline;
 mod pages;
 mod path;
+pub mod raft_index;
 mod snapshot;
 #[cfg(feature = "testing")]
 pub mod testing;
