@@ -14,6 +14,7 @@ mod act;
 pub mod backups;
 mod certificate_cache;
 mod certificates;
+mod crashes;
 mod driver;
 mod error;
 mod failure;

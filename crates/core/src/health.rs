@@ -32,7 +32,10 @@ fn unless(kind: ConditionKind, against: impl Into<Reason>) -> Found {
 pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
     let Inputs { instance, status, observed, .. } = *inputs;
     let Some(cluster_id) = status.cluster_id else { return of_creation(inputs) };
-    let down = observed.members.iter().map(|member| why_down(status, member, cluster_id));
+    let down = observed
+        .members
+        .iter()
+        .map(|member| why_down(status, member, cluster_id).and(plan::planned_repair(inputs, member)));
     let down: Vec<Reason> = down.filter(|reason| !reason.is_empty()).collect();
     let (healthy, voters) = count_voters(status, observed, cluster_id);
     let limit = instance.spec.disk_limit_bytes();
@@ -181,10 +184,10 @@ fn why_ended(status: &Status, member: &ObservedMember) -> Reason {
         Process::Exited { quick_exits, .. } => quick_exits,
         Process::Running | Process::Unknown | Process::Absent => 0,
     };
+    let replaced = status.member(ordinal).and_then(|record| record.replaced.as_ref());
+    let replaced = replaced.map(|replaced| replaced.times).filter(|times| *times >= MOST_REPLACEMENTS);
+    let in_vain = replaced.map(|times| Fact::ReplacedInVain { ordinal, times });
     if let Some(error) = member.bad_data.clone().filter(|_| times > 1) {
-        let replaced = status.member(ordinal).and_then(|record| record.replaced.as_ref());
-        let replaced = replaced.map(|replaced| replaced.times).filter(|times| *times >= MOST_REPLACEMENTS);
-        let in_vain = replaced.map(|times| Fact::ReplacedInVain { ordinal, times });
         return Reason::from(Fact::EndsOverItsData { ordinal, times, error }).and(in_vain);
     }
     let fact = match (error, times > 1) {
@@ -193,7 +196,7 @@ fn why_ended(status: &Status, member: &ObservedMember) -> Reason {
         (Some(error), false) => Fact::Ended { ordinal, error },
         (None, false) => Fact::EndedWithoutError { ordinal },
     };
-    fact.into()
+    Reason::from(fact).and(in_vain.filter(|_| member.unexplained_crash))
 }
 
 /// Why a member that runs does not serve, and how often it was restarted for that.
@@ -201,7 +204,9 @@ fn why_unresponsive(status: &Status, member: &ObservedMember, error: &str) -> Re
     let ordinal = member.ordinal;
     let times = status.member(ordinal).map_or(0, |record| record.restarted_unresponsive);
     let minutes = plan::unresponsive_timeout(times).as_mins();
-    let in_vain = (times > 0).then_some(Fact::RestartedInVain { ordinal, times, minutes });
+    // Other timeouts apply to a frozen or busy member.
+    let is_idle = member.liveness.is_none_or(|liveness| !liveness.is_frozen() && !liveness.is_busy());
+    let in_vain = (times > 0 && is_idle).then_some(Fact::RestartedInVain { ordinal, times, minutes });
     Reason::from(Fact::DoesNotServe { ordinal, error: error.to_owned() }).and(in_vain)
 }
 

@@ -21,6 +21,7 @@ pub mod id;
 pub mod instance;
 pub mod internet;
 pub mod lease;
+pub mod liveness;
 pub mod member;
 pub mod membership;
 pub mod network;

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     certificates::{Handover, Issued, OnDisk},
     internet::PublicRoute,
+    liveness::Liveness,
     membership::Identity,
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
@@ -170,6 +171,7 @@ pub struct Peer {
 
 /// One observation of a member.
 #[derive(Debug, Clone, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "each is an independent observation")]
 pub struct ObservedMember {
     /// Its number within the instance.
     pub ordinal: u32,
@@ -199,8 +201,12 @@ pub struct ObservedMember {
     pub trusts_no_ca: bool,
     /// What its log gives as the reason of its end, where it has ended and its log names one.
     pub last_error: Option<String>,
-    /// What it said of its own files when its process ended, where they keep it from running.
+    /// The damage that an offline check found in the files of a crash-looping member.
     pub bad_data: Option<String>,
+    /// It is crash-looping after opening its data, and its log does not point to the host or the configuration.
+    pub unexplained_crash: bool,
+    /// Evidence of what its process is doing; `None` if the runtime cannot measure that.
+    pub liveness: Option<Liveness>,
 }
 
 /// State of a member's process.
@@ -332,6 +338,8 @@ impl ObservedMember {
             trusts_no_ca: false,
             last_error: None,
             bad_data: None,
+            unexplained_crash: false,
+            liveness: None,
         }
     }
 
@@ -341,6 +349,11 @@ impl ObservedMember {
             Health::Serving(serving) => Some(serving),
             Health::NotAsked | Health::NotServing(_) => None,
         }
+    }
+
+    /// Whether its process exists and is known to have stopped running.
+    pub fn is_frozen(&self) -> bool {
+        self.liveness.is_some_and(Liveness::is_frozen)
     }
 
     /// Whether it serves as the leader.

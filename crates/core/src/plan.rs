@@ -108,6 +108,12 @@ impl Action {
     }
 }
 
+/// Describes the restart or replacement that is planned for a member that is down.
+pub fn planned_repair(inputs: &Inputs<'_>, member: &ObservedMember) -> Option<Fact> {
+    let record = inputs.status.member(member.ordinal)?;
+    unresponsive::outlook(inputs, record, member).or_else(|| corrupt::outlook(inputs, record, member))
+}
+
 /// Decides the next step by the first of [`RULES`] that has anything to say.
 pub fn decide(inputs: &Inputs<'_>) -> Decision {
     for rule in RULES.iter().filter(|rule| rule.scope.covers(&inputs.instance.spec.hosting)) {

@@ -11,6 +11,7 @@ mod bulk;
 pub mod catalogue;
 pub mod client;
 mod crc;
+pub mod damage;
 pub mod edit;
 mod error;
 pub mod flags;

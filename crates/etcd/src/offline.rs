@@ -15,10 +15,10 @@ use cetcd_core::observed::{MemberData, Peer};
 use crate::pages;
 
 /// Kinds of frames.
-const METADATA: u64 = 1;
+pub(crate) const METADATA: u64 = 1;
 const STATE: u64 = 3;
 /// A frame larger than this is none: a proposal is at most 1.5 MiB at etcd's defaults.
-const LARGEST_FRAME: u64 = 512 * 1024 * 1024;
+pub(crate) const LARGEST_FRAME: u64 = 512 * 1024 * 1024;
 
 /// Reads the data directory of a member that does not run, or to which nothing is written.
 pub fn read(data: &Path) -> io::Result<MemberData> {
@@ -73,8 +73,7 @@ fn frame(log: &mut impl Read) -> io::Result<Option<(u64, Vec<u8>)>> {
         Err(error) if error.kind() == ErrorKind::UnexpectedEof => return Ok(None),
         other => other?,
     }
-    let field = u64::from_le_bytes(length);
-    let (size, filler) = (field & 0x00ff_ffff_ffff_ffff, if field >> 63 == 1 { (field >> 56) & 0x7 } else { 0 });
+    let (size, filler) = frame_lengths(length);
     // Beyond what was written the file is zeros.
     if size == 0 {
         return Ok(None);
@@ -87,11 +86,22 @@ fn frame(log: &mut impl Read) -> io::Result<Option<(u64, Vec<u8>)>> {
     let size = usize::try_from(size).map_err(|_| broken())?;
     // Cut off by a crash: it was never acknowledged.
     let Some(message) = bytes.get(..size) else { return Ok(None) };
+    Ok(Some((number(message, 1)?, payload(message).to_vec())))
+}
+
+/// Decodes a frame's length field into the lengths of its message and its padding.
+pub(crate) fn frame_lengths(field: [u8; 8]) -> (u64, u64) {
+    let field = u64::from_le_bytes(field);
+    (field & 0x00ff_ffff_ffff_ffff, if field >> 63 == 1 { (field >> 56) & 0x7 } else { 0 })
+}
+
+/// The data of a frame's message; empty if it has none.
+pub(crate) fn payload(message: &[u8]) -> &[u8] {
     let data = fields(message).find_map(|field| match field {
-        Ok((3, Value::Bytes(data))) => Some(data.to_vec()),
+        Ok((3, Value::Bytes(data))) => Some(data),
         _ => None,
     });
-    Ok(Some((number(message, 1)?, data.unwrap_or_default())))
+    data.unwrap_or_default()
 }
 
 enum Value<'a> {
@@ -100,7 +110,7 @@ enum Value<'a> {
 }
 
 /// The number of a field; 0 where it is not there.
-fn number(message: &[u8], wanted: u64) -> io::Result<u64> {
+pub(crate) fn number(message: &[u8], wanted: u64) -> io::Result<u64> {
     let mut found = 0;
     for field in fields(message) {
         if let (field, Value::Number(number)) = field?

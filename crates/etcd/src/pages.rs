@@ -44,7 +44,7 @@ fn find(database: &mut Database<'_>, root: u64, wanted: &str) -> io::Result<Opti
 
 /// The last key and value of a bucket. Of its leaf pages only that one is read as a whole.
 fn last(file: &File, length: u64, wanted: &str) -> io::Result<Option<(Vec<u8>, Vec<u8>)>> {
-    let (page_size, root) = newest_meta(file, length)?;
+    let Meta { page_size, root, .. } = newest_meta(file, length)?;
     let mut database = Database { file, page_size, pages_left: length / page_size, length };
     let Some(value) = find(&mut database, root, wanted)? else { return Ok(None) };
     let mut page = None;
@@ -66,7 +66,7 @@ fn last(file: &File, length: u64, wanted: &str) -> io::Result<Option<(Vec<u8>, V
 
 /// The keys and values of one of etcd's smaller buckets; none where there is no such bucket.
 pub fn bucket(file: &File, length: u64, wanted: &str) -> io::Result<Vec<(Vec<u8>, Vec<u8>)>> {
-    let (page_size, root) = newest_meta(file, length)?;
+    let Meta { page_size, root, .. } = newest_meta(file, length)?;
     let mut database = Database { file, page_size, pages_left: length / page_size, length };
     let Some(value) = find(&mut database, root, wanted)? else { return Ok(Vec::new()) };
     let mut entries = Vec::new();
@@ -80,8 +80,13 @@ pub fn bucket(file: &File, length: u64, wanted: &str) -> io::Result<Vec<(Vec<u8>
     Ok(entries.into_iter().map(|(key, value, _)| (key, value)).collect())
 }
 
-/// Page size, and root of the newer of the two meta pages.
-fn newest_meta(file: &File, length: u64) -> io::Result<(u64, u64)> {
+/// The length that the file must have at least, according to its meta page.
+pub fn used_bytes(file: &File, length: u64) -> io::Result<u64> {
+    newest_meta(file, length).map(|meta| meta.pages.saturating_mul(meta.page_size))
+}
+
+/// The newer of the two meta pages.
+fn newest_meta(file: &File, length: u64) -> io::Result<Meta> {
     let first = meta(file, 0, length);
     let second = match &first {
         Ok(first) => meta(file, first.page_size, length),
@@ -100,12 +105,14 @@ fn newest_meta(file: &File, length: u64) -> io::Result<(u64, u64)> {
         (Ok(only), Err(_)) | (Err(_), Ok(only)) => only,
         (Err(error), Err(_)) => return Err(error),
     };
-    Ok((newest.page_size, newest.root))
+    Ok(newest)
 }
 
 struct Meta {
     page_size: u64,
     root: u64,
+    /// The number of pages that have ever been allocated.
+    pages: u64,
     transaction: u64,
 }
 
@@ -124,7 +131,7 @@ fn meta(file: &File, offset: u64, length: u64) -> io::Result<Meta> {
     if !sound {
         return Err(broken());
     }
-    Ok(Meta { page_size, root: u64_at(&bytes, 16)?, transaction: u64_at(&bytes, 48)? })
+    Ok(Meta { page_size, root: u64_at(&bytes, 16)?, pages: u64_at(&bytes, 40)?, transaction: u64_at(&bytes, 48)? })
 }
 
 struct Database<'a> {

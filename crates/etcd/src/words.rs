@@ -1,26 +1,63 @@
 //! What a member said before it ended.
 
-/// What etcd and its libraries say where a member's own files keep it from running. None of it is said for lack of
-/// memory, space or an address.
-const BAD_DATA: [&str; 12] = [
-    "found data inconsistency with peers",
-    "checkInitialHashKV failed",
-    "crc mismatch",
-    "walpb: ",
-    "failed to read WAL",
-    "failed to recover v3 backend from snapshot",
-    "failed to find database snapshot file",
-    "Was the raft log corrupted, truncated, or lost?",
-    "invalid database",
-    "checksum error",
-    "invalid freelist page",
-    "Page expected to be",
+/// Where the log of a crashed member places the cause.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Cause {
+    /// The operating system, the network or a certificate refused something.
+    Host,
+    /// etcd accepted its configuration, bound its ports, and then crashed with an error of its own.
+    Internal,
+    /// It was killed, ran out of memory, or exited before it opened its data. Damaged files can exhaust the memory too.
+    Unknown,
+}
+
+/// Go's texts for errors of the environment. Unlike etcd's texts for damaged data, they do not depend on the version.
+const HOST_ERRORS: [&str; 17] = [
+    "no space left on device",
+    "disk quota exceeded",
+    "file too large",
+    "read-only file system",
+    "input/output error",
+    "permission denied",
+    "operation not permitted",
+    "too many open files",
+    "resource temporarily unavailable",
+    "file already locked",
+    "failed to create new OS thread",
+    "listen tcp",
+    "listen unix",
+    "dial tcp",
+    "bind: ",
+    "x509: ",
+    "tls: ",
 ];
 
-/// The line that says that its files are bad, where one does; at most 200 characters of it.
-pub fn of_bad_data(words: &str) -> Option<String> {
-    let line = words.lines().rev().find(|line| BAD_DATA.iter().any(|text| line.contains(text)))?;
-    Some(line.chars().take(200).collect())
+const OUT_OF_MEMORY: [&str; 2] = ["out of memory", "cannot allocate memory"];
+
+/// etcd logs one of these after it has parsed its flags and bound its ports, just before it opens its data.
+const OPENS_DATA: [&str; 2] = ["starting an etcd server", "listening for client requests on"];
+
+/// Classifies the crash at the end of a member's log.
+pub fn cause(words: &str) -> Cause {
+    let lines = last_run(words);
+    // Ordinary errors, such as a failed connection to a peer, do not cause a crash.
+    let errors: Vec<_> =
+        lines.iter().filter_map(|line| weigh(line)).filter(|(weight, _)| *weight > Weight::Error).collect();
+    let mention = |texts: &[&str]| errors.iter().any(|(_, error)| texts.iter().any(|text| error.contains(text)));
+    let opened_data = lines.iter().any(|line| OPENS_DATA.iter().any(|text| line.contains(text)));
+    if mention(&HOST_ERRORS) {
+        Cause::Host
+    } else if opened_data && !errors.is_empty() && !mention(&OUT_OF_MEMORY) {
+        Cause::Internal
+    } else {
+        Cause::Unknown
+    }
+}
+
+fn last_run(words: &str) -> Vec<&str> {
+    let mut lines: Vec<&str> = words.lines().collect();
+    let start = lines.iter().rposition(|line| STARTS.iter().any(|text| line.contains(text))).unwrap_or_default();
+    lines.split_off(start)
 }
 
 /// What a member's log says at each start: what was said before is of an earlier run.
@@ -33,9 +70,7 @@ const LONGEST: usize = 300;
 /// else its last error, of its last run. `None` where it names none: it was ended from outside. Reads the JSON of etcd 3.4
 /// and later, the text of 3.3 and what Go itself writes.
 pub fn fatal(words: &str) -> Option<String> {
-    let lines: Vec<&str> = words.lines().collect();
-    let start = lines.iter().rposition(|line| STARTS.iter().any(|text| line.contains(text))).unwrap_or_default();
-    let said: Vec<(Weight, String)> = lines[start..].iter().filter_map(|line| weigh(line)).collect();
+    let said: Vec<(Weight, String)> = last_run(words).into_iter().filter_map(weigh).collect();
     let heaviest = said.iter().map(|(weight, _)| *weight).max()?;
     let (_, line) = said.into_iter().rfind(|(weight, _)| *weight == heaviest)?;
     Some(if line.chars().count() > LONGEST { line.chars().take(LONGEST).chain(['…']).collect() } else { line })
@@ -113,10 +148,29 @@ main.main()
     }
 
     #[test]
-    fn a_mismatch_with_its_peers_is_distinguished_from_an_address_in_use() {
-        let bad = "starting\n{\"level\":\"fatal\",\"msg\":\"discovery failed\",\"error\":\"found data inconsistency with peers\"}\n";
-        assert!(of_bad_data(bad).is_some_and(|line| line.contains("inconsistency")));
-        assert_eq!(of_bad_data("listen tcp 127.0.0.1:2380: bind: address already in use\n"), None);
-        assert_eq!(of_bad_data(""), None);
+    fn any_crash_after_opening_the_data_is_internal() {
+        for crash in [
+            r#"{"level":"fatal","msg":"discovery failed","error":"found data inconsistency with peers"}"#,
+            "panic: cannot use none as id",
+            "unexpected fault address 0x7f32efc14000\nfatal error: fault",
+        ] {
+            assert_eq!(cause(&format!("starting an etcd server\n{crash}")), Cause::Internal, "{crash}");
+            assert_eq!(cause(crash), Cause::Unknown, "{crash}");
+        }
+    }
+
+    #[test]
+    fn host_errors_kills_and_bad_flags_are_not_internal() {
+        let port = r#"{"level":"fatal","msg":"discovery failed","error":"listen tcp 127.0.0.1:2380: bind: address already in use"}"#;
+        for (end, expected) in [
+            (WAL, Cause::Host),
+            (port, Cause::Host),
+            ("fatal error: runtime: out of memory", Cause::Unknown),
+            (r#"{"level":"error","msg":"logged before it was killed"}"#, Cause::Unknown),
+            ("panic: earlier run\nconfiguring peer listeners", Cause::Unknown),
+        ] {
+            assert_eq!(cause(&format!("starting an etcd server\n{end}")), expected, "{end}");
+        }
+        assert_eq!(cause("flag provided but not defined: -x"), Cause::Unknown);
     }
 }

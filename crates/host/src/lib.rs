@@ -7,6 +7,8 @@
 pub mod files;
 mod marked;
 mod processes;
+mod usage;
 
 pub use marked::Marked;
 pub use processes::{boot_id, is_stopped, listening_loopback_blocks, listens, marked, start_time};
+pub use usage::{Usage, leave_freezer, usage};

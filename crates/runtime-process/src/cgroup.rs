@@ -133,6 +133,10 @@ impl Cgroups {
         for (file, text) in &wanted.settings {
             write(group.join(file), text)?;
         }
+        // The group outlives its process. If it was frozen, the next process would freeze on entering it.
+        if fs::read_to_string(group.join("cgroup.freeze")).is_ok_and(|frozen| frozen.trim() == "1") {
+            write(group.join("cgroup.freeze"), "0")?;
+        }
         write(group.join("cgroup.procs"), &pid.to_string())
     }
 
@@ -235,6 +239,16 @@ mod tests {
         let read = |file| fs::read_to_string(limits.groups[0].join(file)).unwrap();
         assert_eq!([read("cpu.max"), read("memory.max"), read("cgroup.procs")], ["200000 100000", "3221225472", "42"]);
         assert_eq!(fs::read_to_string(root.path().join("cgroup.subtree_control")).unwrap(), "+cpu +memory");
+    }
+
+    #[test]
+    fn frozen_group_is_thawed_for_the_next_process() {
+        let root = version_2();
+        let cgroups = Cgroups::new(root.path(), Path::new("/data/runtime"));
+        let freeze = limit(&cgroups).groups[0].join("cgroup.freeze");
+        fs::write(&freeze, "1\n").unwrap();
+        limit(&cgroups);
+        assert_eq!(fs::read_to_string(freeze).unwrap(), "0");
     }
 
     #[test]

@@ -37,6 +37,12 @@ pub trait Launcher: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Checks the data directory of a member that is not running, and describes the first damage found. Fails as soon as
+    /// `cancelled` returns true. Blocks.
+    fn find_damage(&self, _data: &Path, _cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Ends what still works on data of `instance` beside its members, and removes its files. Blocks until that is done.
     fn end_jobs(&self, _instance: &InstanceId) -> io::Result<()> {
         Ok(())

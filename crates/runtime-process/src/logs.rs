@@ -21,6 +21,10 @@ const TAIL: u64 = 64 * 1024;
 /// How much of a file is read for one page.
 const PAGE: u64 = 1024 * 1024;
 
+/// Limits for the output of a process's last run: the bytes read, and the lines kept at each end.
+const RUN_BYTES: u64 = 1024 * 1024;
+const RUN_LINES: usize = 80;
+
 /// How often logs are looked at.
 const POLL_EVERY: Duration = Duration::from_secs(15);
 
@@ -91,6 +95,34 @@ pub fn tail(log: &Path, lines: usize) -> String {
     all[all.len().saturating_sub(lines)..].join("\n")
 }
 
+/// The output from offset `start` on, without Go's stack traces, which can bury the error under thousands of lines.
+/// Long output is cut to its first and last lines. A `start` of 0 may cover several runs.
+pub fn last_run(log: &Path, start: u64) -> io::Result<String> {
+    let mut file = File::open(log)?;
+    let length = file.metadata()?.len();
+    // A shorter file was rotated since the start.
+    let from = length.saturating_sub(RUN_BYTES).max(if start > length { 0 } else { start });
+    file.seek(SeekFrom::Start(from))?;
+    let mut bytes = Vec::new();
+    file.take(RUN_BYTES).read_to_end(&mut bytes)?;
+    let text = String::from_utf8_lossy(&bytes);
+    // A stack frame is a function's name, followed by an indented line with its file.
+    let is_frame = |line: &str, next: &str| {
+        line.is_empty()
+            || line.starts_with('\t')
+            || line.starts_with("goroutine ")
+            || (next.starts_with('\t') && next.contains(" +0x"))
+            || (next.starts_with('\t') && line.ends_with("(...)"))
+    };
+    let with_next = text.lines().zip(text.lines().skip(1).chain([""]));
+    let mut lines: Vec<&str> = with_next.filter(|(line, next)| !is_frame(line, next)).map(|(line, _)| line).collect();
+    let first = if start > 0 && from == start { RUN_LINES } else { 0 };
+    if lines.len() > first + RUN_LINES {
+        lines.drain(first..lines.len() - RUN_LINES);
+    }
+    Ok(lines.join("\n"))
+}
+
 /// Whole lines of a log. Where it was rotated since `range.from` was answered, they are from its beginning.
 pub fn page(log: &Path, range: LogRange) -> io::Result<LogPage> {
     let mut file = match File::open(log) {
@@ -119,6 +151,18 @@ mod tests {
     use std::io::Write;
 
     use super::*;
+
+    #[test]
+    fn last_run_keeps_the_error_above_a_long_stack_dump() {
+        let dir = tempfile::tempdir().unwrap();
+        let log = dir.path().join("etcd.log");
+        let stack = "\ngoroutine 1 [running]:\nmain.f(...)\n\tmain.go:1\nmain.main()\n\tmain.go:2 +0x1d\n".repeat(500);
+        fs::write(&log, format!("earlier\nstarted\n{}fatal error: fault\n{stack}", "info\n".repeat(500))).unwrap();
+        let run = last_run(&log, 8).unwrap();
+        assert!(run.starts_with("started\n") && run.ends_with("info\nfatal error: fault"), "{run}");
+        assert_eq!(run.lines().count(), 2 * RUN_LINES);
+        assert_eq!(last_run(&log, fs::metadata(&log).unwrap().len()).unwrap(), "");
+    }
 
     #[test]
     fn a_log_over_its_bound_is_cut_and_three_old_ones_are_kept() {

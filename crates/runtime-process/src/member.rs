@@ -5,7 +5,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{
         Arc, Mutex, PoisonError,
-        atomic::{AtomicU32, Ordering},
+        atomic::{AtomicU32, AtomicU64, Ordering},
     },
     time::Duration,
 };
@@ -14,6 +14,7 @@ use cetcd_core::{
     Clock, InstanceId,
     certificates::Validity,
     instance::Resources,
+    liveness::Liveness,
     member::{KeyPair, MemberCertificates, MemberPaths, MemberSpec, Start},
     observed::Process,
     presence::{Doubt, Presence},
@@ -27,7 +28,10 @@ use super::{
     certificates::ParsedCertificates,
     cgroup::{Cgroups, Limits},
     changes::Changes,
-    files, logs, quarantine, replace,
+    file_check::FileCheck,
+    files,
+    liveness::Sampler,
+    logs, quarantine, replace,
     supervised::Supervised,
 };
 use cetcd_runtime::{Error, Fingerprint, MemberView};
@@ -51,6 +55,10 @@ pub struct Member {
     measured: tokio::sync::Mutex<Option<(Instant, u64)>>,
     /// By which of the launcher's revisions this service started it; 0 where an earlier run of the service did.
     launched: AtomicU32,
+    /// The length of its log at its last start; 0 if an earlier run of the service started it.
+    log_start: AtomicU64,
+    sampler: Arc<Mutex<Sampler>>,
+    file_check: FileCheck,
 }
 
 /// What a start needs beside the specification.
@@ -88,6 +96,9 @@ impl Member {
             certificates: Arc::default(),
             measured: tokio::sync::Mutex::new(None),
             launched: AtomicU32::new(0),
+            log_start: AtomicU64::new(0),
+            sampler: Arc::default(),
+            file_check: FileCheck::default(),
         })
     }
 
@@ -155,6 +166,10 @@ impl Member {
                 self.process.forget_quick_exits();
             }
             self.note_revision(tools.launcher.revision()).await;
+            let log = self.log().to_owned();
+            let length = blocking(move || std::fs::metadata(log)).await.map_or(0, |log| log.len());
+            self.log_start.store(length, Ordering::Relaxed);
+            self.file_check.cancel();
         }
         let resources = spec.run.resources.or(tools.default_resources);
         let cpu = resources.map(|resources| resources.cpu);
@@ -252,6 +267,14 @@ impl Member {
         self.process.stop_once(grace, closed).await
     }
 
+    /// Takes its process out of a frozen cgroup in which it could not be stopped.
+    pub async fn leave_freezer(&self, cgroup_root: &Path) {
+        let (Some(pid), root) = (self.process.pid(), cgroup_root.to_owned()) else { return };
+        if let Err(error) = blocking(move || cetcd_host::leave_freezer(pid, &root)).await {
+            warn!(member = self.name, %error, "cannot move the process out of its frozen cgroup");
+        }
+    }
+
     /// Removes all that it left. The caller holds `gone`.
     pub async fn remove(&self, cgroups: &Arc<Cgroups>) -> Result<(), Error> {
         if self.process.pid().is_some() {
@@ -280,13 +303,14 @@ impl Member {
         if self.process.pid().is_some() {
             return Err(Error::StillRunning { member: self.name.clone() });
         }
+        self.file_check.cancel();
         let (data, name) = (paths(self.dir()).data, format!("{label}-{}", self.ordinal));
         let failed = Error::io(format!("move {} to {}", data.display(), folder.display()));
         blocking(move || quarantine::put(&data, &folder, &name)).await.map_err(failed)
     }
 
-    /// One observation of it. `revision` is what it would be started with now.
-    pub async fn view(&self, revision: u32) -> MemberView {
+    /// One observation of it.
+    pub async fn view(&self, etcd: &Arc<dyn Launcher>, cgroup_root: &Path) -> MemberView {
         let disk_bytes = self.disk_bytes().await;
         let dir = self.dir().to_owned();
         let at = paths(&dir).data;
@@ -308,18 +332,20 @@ impl Member {
         let (print, validity) = presents.unzip();
         let process = self.process.observed();
         let last_words = if matches!(process, Process::Exited { .. }) {
-            let log = self.log().to_owned();
-            blocking(move || Ok(logs::tail(&log, LAST_WORDS))).await.ok()
+            let (log, start) = (self.log().to_owned(), self.log_start.load(Ordering::Relaxed));
+            blocking(move || logs::last_run(&log, start)).await.ok()
         } else {
             None
         };
+        let damage = self.file_check.damage(process, at, etcd).await;
+        let liveness = self.liveness(cgroup_root).await;
         let limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
         MemberView {
             ordinal: self.ordinal,
             process,
             data,
             restored,
-            outdated: launched < revision,
+            outdated: launched < etcd.revision(),
             started_with,
             doubt,
             presents: print,
@@ -328,7 +354,16 @@ impl Member {
             disk_bytes,
             unlimited: limits.unlimited.clone(),
             last_words,
+            damage,
+            liveness,
         }
+    }
+
+    async fn liveness(&self, cgroup_root: &Path) -> Option<Liveness> {
+        let (pid, sampler) = (self.process.pid()?, Arc::clone(&self.sampler));
+        let (data, root) = (paths(self.dir()).data, cgroup_root.to_owned());
+        let observe = move || Ok(sampler.lock().unwrap_or_else(PoisonError::into_inner).observe(pid, &data, &root));
+        blocking(observe).await.ok()?
     }
 
     async fn disk_bytes(&self) -> u64 {
@@ -344,9 +379,6 @@ impl Member {
         bytes
     }
 }
-
-/// So many lines of its output tell why it ended: a panic comes with its stack.
-const LAST_WORDS: usize = 80;
 
 /// What the name of a member's folder begins with while it is removed.
 pub const REMOVING: &str = ".removing-";

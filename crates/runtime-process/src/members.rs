@@ -155,6 +155,7 @@ impl Members for ProcessMembers {
     async fn stop(&self, instance: &InstanceId, ordinal: u32, stop: Stop) -> Result<(), Error> {
         let Some(member) = self.members().get(&(instance.clone(), ordinal)).cloned() else { return Ok(()) };
         let _changing = member.gone.lock().await;
+        member.leave_freezer(&self.options.cgroup_root).await;
         member
             .stop(match stop {
                 Stop::Gracefully => self.options.grace,
@@ -233,7 +234,7 @@ impl Members for ProcessMembers {
         let unlisted = self.find_late(instance).await?;
         let mut members = Vec::new();
         for member in self.known(instance) {
-            members.push(member.view(self.launcher.revision()).await);
+            members.push(member.view(&self.launcher, &self.options.cgroup_root).await);
         }
         let (folder, root) = (self.quarantine_dir(instance), self.options.root.clone());
         let quarantine = blocking(move || Ok(quarantine::kept(&folder, &root))).await;

@@ -7,6 +7,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     certificates::Validity,
     disk::Disk,
+    liveness::Liveness,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::{MemberData, Process},
     presence::{Doubt, Presence},
@@ -175,8 +176,14 @@ pub struct MemberView {
     pub disk_bytes: u64,
     /// Why its CPU and memory limits are not in force, where they were asked for and are not.
     pub unlimited: Option<String>,
-    /// The last lines of its output, where its process has ended.
+    /// The output of its last run without stack traces, if its process has exited. Long output is cut in the middle.
     pub last_words: Option<String>,
+    /// The damage that an offline check found in its files after its latest crash. An older agent never reports any.
+    #[serde(default)]
+    pub damage: Option<String>,
+    /// Evidence of what its process is doing; `None` if that cannot be measured, and from an older agent.
+    #[serde(default)]
+    pub liveness: Option<Liveness>,
 }
 
 impl MemberView {
@@ -196,6 +203,8 @@ impl MemberView {
             disk_bytes: 0,
             unlimited: None,
             last_words: None,
+            damage: None,
+            liveness: None,
         }
     }
 

@@ -102,6 +102,10 @@ impl Launcher for HostSoftware {
         offline::read(data)
     }
 
+    fn find_damage(&self, data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {
+        cetcd_etcd::damage::find(data, cancelled)
+    }
+
     fn end_jobs(&self, instance: &InstanceId) -> io::Result<()> {
         jobs::end_restore_tests(&self.restore_tests, instance).map_err(io::Error::other)
     }

@@ -255,6 +255,8 @@ impl cetcd_runtime::Members for Members {
                 disk_bytes: 64 << 20,
                 unlimited: None,
                 last_words: None,
+                damage: None,
+                liveness: None,
             })
         };
         let members = status.members.iter().filter_map(view).collect();

@@ -168,7 +168,9 @@ pub(super) async fn end_unresponsive(world: &World, subject: &Subject<'_>, ordin
     record.restarted_unresponsive = record.restarted_unresponsive.saturating_add(1);
     record.unresponsive_since = None;
     write_status(world, subject, &status).await?;
-    Ok(world.members.stop(id, ordinal, Stop::Gracefully).await?)
+    // A frozen process cannot handle SIGTERM, so a grace period would only prolong the outage.
+    let is_frozen = subject.observed.member(ordinal).is_some_and(ObservedMember::is_frozen);
+    Ok(world.members.stop(id, ordinal, if is_frozen { Stop::AtOnce } else { Stop::Gracefully }).await?)
 }
 
 /// Records that the member fills no place any more.

@@ -7,13 +7,12 @@ use cetcd_core::{
     certificates::OnDisk,
     observed::{Health, ObservedMember, Process, Serving},
     presence::{Doubt, Presence},
-    starts::End,
 };
 use cetcd_etcd::admin::Target;
 use cetcd_runtime::MemberView;
 
 use super::{is_not_root, target};
-use crate::{World, certificate_cache::Certificates};
+use crate::{World, certificate_cache::Certificates, crashes::Crash};
 
 /// How long a member may take to answer when its leader has just ended. An election takes a second or two, and the leader can
 /// be restarted meanwhile. See `docs/design/membership.md#restarting-failed-members`.
@@ -65,12 +64,8 @@ pub(super) async fn observe(
         Some(if is_invalid && compared != OnDisk::Same { OnDisk::Ended } else { compared })
     });
     let words = view.as_ref().and_then(|view| view.last_words.as_deref());
-    // What it said of its files with another version or other settings proves nothing.
-    let last_end = status
-        .member(ordinal)
-        .zip(view.as_ref())
-        .and_then(|(record, view)| End::of(process, &record.run, view.started_with.as_deref()));
-    let keeps_ending = last_end.is_some_and(|end| end.times >= 2);
+    let crash =
+        status.member(ordinal).zip(view.as_ref()).map(|(record, view)| Crash::of(record, view)).unwrap_or_default();
     let seen = ObservedMember {
         ordinal,
         process,
@@ -92,7 +87,9 @@ pub(super) async fn observe(
             .and_then(|view| view.trusted)
             .is_some_and(|trusted| !trusted.holds(world.clock.now())),
         last_error: words.and_then(cetcd_etcd::words::fatal),
-        bad_data: words.filter(|_| keeps_ending).and_then(cetcd_etcd::words::of_bad_data),
+        bad_data: crash.bad_data,
+        unexplained_crash: crash.unexplained,
+        liveness: view.as_ref().and_then(|view| view.liveness),
         unlimited: view.and_then(|view| view.unlimited),
     };
     (seen, refused)

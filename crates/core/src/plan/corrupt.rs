@@ -7,7 +7,7 @@ use super::{
     Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp,
     certificates, membership, quorum, restart, unresponsive,
 };
-use crate::{Status, clock::is_over, observed::KeysHash};
+use crate::{Status, certificates::OnDisk, clock::is_over, observed::KeysHash};
 
 /// So many times may a member's data be quarantined in [`AGAIN_AFTER`]; then something else is wrong.
 pub const MOST_REPLACEMENTS: u32 = 3;
@@ -17,6 +17,9 @@ pub const AGAIN_AFTER: SignedDuration = SignedDuration::from_hours(1);
 
 /// A process that ended so many times in a row soon after its start does not do better by itself.
 const HOPELESS_EXITS: u32 = 3;
+
+/// The same if the offline check found no damage. The extra crashes give a passing cause time to clear.
+const UNEXPLAINED_EXITS: u32 = 5;
 
 /// What is done about an alarm: a member that differs is quarantined, one at a time, and once all agree the alarm is
 /// disarmed.
@@ -117,17 +120,42 @@ pub fn agreement(hashes: &[KeysHash], voters: usize) -> Agreement<'_> {
 /// do without it.
 pub(super) fn bad_data(inputs: &Inputs<'_>) -> Option<Plan> {
     inputs.observed.membership.as_ref()?;
-    let (record, _) = inputs
+    let (record, member) = inputs
         .observed_members()
         .find(|(record, member)| is_hopeless(inputs, record, member) && is_to_be_replaced(inputs, record, member))?;
     let ordinals = vec![record.ordinal];
-    let because = inputs.why_down(&ordinals);
+    let because = inputs.why_down(&ordinals).and(outlook(inputs, record, member));
     Some(Action::Quarantine { ordinals }.because(because))
 }
 
-/// Whether a member that says its files are bad is replaced, as soon as it has ended over them often enough.
-pub(super) fn is_to_be_replaced(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+/// Announces the replacement of a crash-looping member.
+pub(super) fn outlook(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> Option<Fact> {
+    let is_planned = member.data.is_present() && inputs.pause().is_none() && is_to_be_replaced(inputs, record, member);
+    is_planned.then(|| Fact::ReplacementDue { ordinal: record.ordinal, crashes: crash_limit(member) })
+}
+
+/// Whether the member's data is the likely cause of its crashes.
+///
+/// An offline check cannot find every kind of damage. So the data is also blamed if nothing else explains the crashes:
+/// another member serves with the same version and settings, and the disk and the certificates are in order.
+pub(super) fn crashes_on_its_data(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    let has_healthy_twin =
+        || inputs.observed_members().any(|(other, seen)| other.run == record.run && seen.serving().is_some());
+    let room = inputs.observed.quarantine.room;
+    let lacks_space =
+        room.is_some_and(|room| inputs.policies.low_disk.is_critical(room) || room.free < member.disk_bytes);
+    let has_valid_certificates = member.presents != OnDisk::Ended && !member.trusts_no_ca;
     member.bad_data.is_some()
+        || (member.unexplained_crash && !lacks_space && has_valid_certificates && has_healthy_twin())
+}
+
+fn crash_limit(member: &ObservedMember) -> u32 {
+    if member.bad_data.is_some() { HOPELESS_EXITS } else { UNEXPLAINED_EXITS }
+}
+
+/// Whether the member will be replaced once it has crashed often enough.
+pub(super) fn is_to_be_replaced(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    crashes_on_its_data(inputs, record, member)
         // A version that does not get on with its files is abandoned first, not the files.
         && (record.moved_from.is_none() || stays(inputs, record))
         && inputs.peer(record).is_some()
@@ -144,7 +172,7 @@ fn stays(inputs: &Inputs<'_>, record: &MemberRecord) -> bool {
 
 /// Whether a member with data ended so often soon after its start that another start does not help.
 pub(super) fn is_hopeless(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
-    member.data.is_present() && inputs.last_end(record, member).is_some_and(|end| end.times >= HOPELESS_EXITS)
+    member.data.is_present() && inputs.last_end(record, member).is_some_and(|end| end.times >= crash_limit(member))
 }
 
 /// Whether a replacement may help: three that did not are enough.

@@ -42,7 +42,9 @@ pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
     }
     // Files that are bad stay so. No client has written to what is made here, so that all of it is made again.
     let is_spoilt = |(record, member): (&MemberRecord, &ObservedMember)| {
-        has_it(Some(member), begun) && member.bad_data.is_some() && corrupt::is_hopeless(inputs, record, member)
+        has_it(Some(member), begun)
+            && corrupt::crashes_on_its_data(inputs, record, member)
+            && corrupt::is_hopeless(inputs, record, member)
     };
     if inputs.observed_members().any(is_spoilt) {
         let next = next_try(begun);

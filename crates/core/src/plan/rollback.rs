@@ -29,9 +29,11 @@ fn has_failed(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMembe
     if member.process != Process::Running {
         return inputs.last_end(record, member).is_some_and(|end| end.times >= MOST_QUICK_ENDS);
     }
-    let timeout = unresponsive::timeout_with(inputs.observed, 0);
+    // A process can be frozen from outside, so the version gets one restart before it is blamed.
+    let gets_restart = member.is_frozen() && record.restarted_unresponsive == 0;
     member.serving().is_none()
-        && record.unresponsive_since.is_some_and(|since| inputs.now.duration_since(since) >= timeout)
+        && !gets_restart
+        && unresponsive::deadline(inputs, record, member, 0).is_some_and(|deadline| deadline <= inputs.now)
 }
 
 /// Whether etcd goes back: within a minor version always; from the next one as long as the cluster as a whole was not

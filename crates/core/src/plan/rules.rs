@@ -186,8 +186,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "restart-unresponsive",
         Hosted,
-        "Restarting a member that is running but has been unresponsive for too long.",
-        "重启仍在运行但长时间无响应的成员。",
+        "Restarting a member that is frozen, or that has been unresponsive for too long without making progress.",
+        "重启进程已冻结，或长时间无响应且没有进展的成员。",
         unresponsive::restart,
     ),
     rule(

@@ -15,6 +15,7 @@ mod internet;
 mod last;
 mod lease;
 mod leaving;
+mod liveness;
 mod nodes;
 mod put_back;
 mod recovery;

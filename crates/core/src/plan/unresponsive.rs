@@ -1,11 +1,22 @@
 //! Members that run and do not serve.
 
-use super::{Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, membership};
-use crate::{Status, operation::OperationKind};
+use super::{
+    Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp, membership,
+};
+use crate::{Status, liveness::Liveness, operation::OperationKind};
 
-/// How long a member may run without serving while others serve, before it is started again. Long enough to read a
-/// large database and to catch up.
+/// How long a member may be idle without serving while others serve. If the runtime reports no evidence, all the time
+/// without serving counts.
 pub const TIMEOUT: SignedDuration = SignedDuration::from_secs(60);
+
+/// How long a process may be frozen.
+const FROZEN_TIMEOUT: SignedDuration = SignedDuration::from_secs(7);
+
+/// How long even a frozen member must have failed its health checks. This also applies after a pause of the instance.
+const SHORTEST_TIMEOUT: SignedDuration = SignedDuration::from_secs(5);
+
+/// How long a member may be busy without loading, receiving or defragmenting its database. It may only be spinning.
+pub const BUSY_TIMEOUT: SignedDuration = SignedDuration::from_mins(30);
 
 /// The same where a person asked for its restart: more than one observation, and more than an election.
 const REQUESTED_TIMEOUT: SignedDuration = SignedDuration::from_secs(3);
@@ -16,7 +27,11 @@ pub const LONGEST_TIMEOUT: SignedDuration = SignedDuration::from_secs(3600);
 /// How long a member may run without serving that was started again so many times since it last served: twice as long
 /// each time, since another start did not help.
 pub fn timeout(times: u32) -> SignedDuration {
-    TIMEOUT.checked_mul(1 << times.min(10)).unwrap_or(LONGEST_TIMEOUT).min(LONGEST_TIMEOUT)
+    doubled(TIMEOUT, times)
+}
+
+fn doubled(timeout: SignedDuration, times: u32) -> SignedDuration {
+    timeout.checked_mul(1 << times.min(10)).unwrap_or(LONGEST_TIMEOUT).min(LONGEST_TIMEOUT)
 }
 
 /// How many times as long a member is waited for while none serves: it may be reading a large database, and ending it
@@ -24,21 +39,62 @@ pub fn timeout(times: u32) -> SignedDuration {
 const NEEDED: i32 = 3;
 
 /// The timeout as things are.
-pub(super) fn timeout_with(observed: &Observed, times: u32) -> SignedDuration {
+fn timeout_with(observed: &Observed, times: u32) -> SignedDuration {
     let timeout = timeout(times);
     if observed.membership.is_some() { timeout } else { timeout * NEEDED }
+}
+
+/// When the member's time runs out if it continues as it is, after `restarts` unsuccessful restarts. `None` if it is not
+/// recorded as unresponsive.
+pub(super) fn deadline(
+    inputs: &Inputs<'_>,
+    record: &MemberRecord,
+    member: &ObservedMember,
+    restarts: u32,
+) -> Option<Timestamp> {
+    let since = record.unresponsive_since?;
+    let timeout = timeout_with(inputs.observed, restarts);
+    let Some(liveness) = member.liveness else { return since.checked_add(timeout).ok() };
+    let ago = |seconds: u32| inputs.now.checked_sub(SignedDuration::from_secs(seconds.into())).ok();
+    if liveness.is_frozen() {
+        let frozen = ago(liveness.frozen_seconds)?.checked_add(doubled(FROZEN_TIMEOUT, restarts)).ok()?;
+        return Some(frozen.max(since.checked_add(SHORTEST_TIMEOUT).ok()?));
+    }
+    let stalled = ago(liveness.stalled_seconds)?.max(since).checked_add(BUSY_TIMEOUT.max(timeout)).ok()?;
+    let idle = ago(liveness.idle_seconds)?.max(since).checked_add(timeout).ok()?;
+    Some(if liveness.is_busy() { stalled } else { idle.min(stalled) })
+}
+
+/// Whether and when an unresponsive member will be restarted.
+pub(super) fn outlook(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> Option<Fact> {
+    if !is_unresponsive(inputs.status, inputs.observed, member) || !can_be_spared(inputs, record, member) {
+        return None;
+    }
+    let ordinal = record.ordinal;
+    // Rounded up, so that the jitter of sampling does not rewrite the status at every observation.
+    let second = deadline(inputs, record, member, record.restarted_unresponsive)?.as_second();
+    let at = Timestamp::from_second((second + 4).div_euclid(5) * 5).ok()?;
+    Some(if member.is_frozen() {
+        Fact::Frozen { ordinal, at }
+    } else if member.liveness.is_some_and(Liveness::is_progressing) {
+        Fact::MakesProgress { ordinal }
+    } else if member.liveness.is_some_and(Liveness::is_busy) {
+        Fact::BusyWithoutProgress { ordinal, at }
+    } else {
+        Fact::RestartDue { ordinal, at }
+    })
 }
 
 /// Whether a member says nothing that it should: it runs with its data, and does not serve while others do, or does not
 /// even answer while none does, though nothing keeps the members from each other's help: all of them run. Where several
 /// do not answer, another has to: it may be this process that they do not hear. Before the cluster has an ID no founder
-/// is asked for more than whether it serves.
+/// is asked for more than whether it serves. A frozen member needs none of these cross-checks.
 pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMember) -> bool {
     let runs = |member: &ObservedMember| member.process == Process::Running && member.data.is_present();
     if !runs(member) || member.serving().is_some() {
         return false;
     }
-    if observed.membership.is_some() || status.cluster_id.is_none() {
+    if observed.membership.is_some() || status.cluster_id.is_none() || member.is_frozen() {
         return true;
     }
     let answers = |ordinal: u32| observed.survivor_states.iter().any(|said| said.ordinal == ordinal && said.answers);
@@ -51,33 +107,39 @@ pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMe
 /// Ends the process of a member that has been unresponsive for long, where the others do without it or it is no use to them
 /// as it is: its restart follows, and its time begins anew.
 pub(super) fn restart(inputs: &Inputs<'_>) -> Option<Plan> {
-    find(inputs, |record| {
-        inputs.observed.membership.is_none()
-            || (inputs.peer(record).is_some() && membership::others_hold_quorum(inputs, record.ordinal))
-    })
+    find(inputs, |record, member| can_be_spared(inputs, record, member))
 }
 
 /// The same of a founder, before the cluster has an ID or a restore is done: the others wait for it.
 pub(super) fn restart_founder(inputs: &Inputs<'_>) -> Option<Plan> {
-    find(inputs, |_| true)
+    find(inputs, |_, _| true)
 }
 
-fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord) -> bool) -> Option<Plan> {
+/// A frozen member contributes nothing to the quorum, so stopping it cannot cost one.
+fn can_be_spared(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    inputs.observed.membership.is_none()
+        || (inputs.peer(record).is_some()
+            && (member.is_frozen() || membership::others_hold_quorum(inputs, record.ordinal)))
+}
+
+fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord, &ObservedMember) -> bool) -> Option<Plan> {
     let Inputs { status, observed, now, .. } = *inputs;
-    let record = status.members.iter().find(|record| {
-        let unresponsive =
-            observed.member(record.ordinal).is_some_and(|member| is_unresponsive(status, observed, member));
-        let enough = timeout_with(observed, record.restarted_unresponsive);
-        let is_requested = inputs.is_requested(OperationKind::RestartMembers, record.ordinal);
-        let enough = if is_requested { REQUESTED_TIMEOUT } else { enough };
-        let long = record.unresponsive_since.is_some_and(|since| now.duration_since(since) >= enough);
+    let (record, member) = inputs.observed_members().find(|(record, member)| {
+        let due = if inputs.is_requested(OperationKind::RestartMembers, record.ordinal) {
+            record.unresponsive_since.and_then(|since| since.checked_add(REQUESTED_TIMEOUT).ok())
+        } else {
+            deadline(inputs, record, member, record.restarted_unresponsive)
+        };
         // It reads its CAs at its start only: waiting does not help.
-        let in_vain = observed.member(record.ordinal).is_some_and(|member| member.trusts_no_ca)
-            && !observed.issued.authority_fails(now);
-        unresponsive && (long || in_vain) && is_spared(record)
+        let in_vain = member.trusts_no_ca && !observed.issued.authority_fails(now);
+        is_unresponsive(status, observed, member)
+            && (due.is_some_and(|due| due <= now) || in_vain)
+            && is_spared(record, member)
     })?;
     let ordinal = record.ordinal;
-    let because =
-        inputs.why_down(&[ordinal]).and(record.unresponsive_since.map(|since| Fact::Unresponsive { ordinal, since }));
+    let because = inputs
+        .why_down(&[ordinal])
+        .and(record.unresponsive_since.map(|since| Fact::Unresponsive { ordinal, since }))
+        .and(member.is_frozen().then_some(Fact::ProcessFrozen { ordinal }));
     Some(Action::EndUnresponsive { ordinal }.because(because))
 }

@@ -105,6 +105,21 @@ facts! {
         "restarting member {ordinal} has not helped (attempts: {times}). The next restart follows a wait of {minutes} min. Check log/etcd.log in the member's directory"
         / "成员 {ordinal} 已重启 {times} 次仍未恢复，等待 {minutes} 分钟后将再次重启。请查看其目录下的 log/etcd.log",
     Unresponsive { ordinal: u32, since: Timestamp } "member {ordinal} has been unresponsive since {since}" / "成员 {ordinal} 自 {since} 起无响应",
+    ProcessFrozen { ordinal: u32 } "the process of member {ordinal} is frozen" / "成员 {ordinal} 的进程已冻结",
+    Frozen { ordinal: u32, at: Timestamp }
+        "the process of member {ordinal} is frozen and will be restarted by {at}"
+        / "成员 {ordinal} 的进程已冻结，将在 {at} 之前重启",
+    MakesProgress { ordinal: u32 }
+        "member {ordinal} is starting, or is loading, receiving or defragmenting its database. It will not be restarted while it makes progress"
+        / "成员 {ordinal} 正在启动，或正在加载、接收、整理数据库。只要仍有进展，就不会重启它",
+    BusyWithoutProgress { ordinal: u32, at: Timestamp }
+        "member {ordinal} is busy. It will be restarted by {at} unless it recovers or its database makes progress"
+        / "成员 {ordinal} 正忙。若仍未恢复且数据库没有进展，将在 {at} 之前重启",
+    RestartDue { ordinal: u32, at: Timestamp }
+        "member {ordinal} will be restarted by {at} unless it recovers" / "若成员 {ordinal} 仍未恢复，将在 {at} 之前重启",
+    ReplacementDue { ordinal: u32, crashes: u32 }
+        "the other members have quorum and the host shows no fault, so member {ordinal} is replaced after {crashes} crashes in a row. Its data is kept in quarantine"
+        / "其余成员满足法定人数，主机也未见故障，因此成员 {ordinal} 连续崩溃 {crashes} 次后即被替换，其数据将隔离保留",
     NotAsked { ordinal: u32 } "the health of member {ordinal} has not been checked yet" / "尚未检查成员 {ordinal} 的健康状况",
     IsLearner { ordinal: u32 } "member {ordinal} is a learner" / "成员 {ordinal} 是 learner",
     InOtherCluster { ordinal: u32, cluster: String, wanted: String }

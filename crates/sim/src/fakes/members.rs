@@ -463,8 +463,10 @@ impl State {
             trusted: None,
             disk_bytes: 0,
             unlimited: None,
-            last_words: (member.rotten && matches!(member.process, Run::Exited { quick_exits: 2.., .. }))
-                .then(|| "found data inconsistency with peers".to_owned()),
+            last_words: None,
+            damage: (member.rotten && matches!(member.process, Run::Exited { quick_exits: 2.., .. }))
+                .then(|| "the database file has a corrupt page".to_owned()),
+            liveness: None,
         });
         let members = members.map(|view| match self.unreachable.get(&(instance.clone(), view.ordinal)) {
             Some(since) => {

@@ -190,7 +190,7 @@ fn hashes_from_before_and_after_a_compaction_are_not_held_against_each_other() {
     assert_eq!(corrupt::agreement(&world.2.hashes, 3), Agreement::Impossible);
 }
 
-fn spoilt(quick_exits: u32) -> (Instance, Status, Observed) {
+pub(super) fn spoilt(quick_exits: u32) -> (Instance, Status, Observed) {
     let mut world = well(3);
     let member = &mut world.2.members[1];
     member.process = Process::Exited { at: at(NOW - 100), quick_exits };
@@ -225,7 +225,7 @@ fn no_member_is_quarantined_that_the_others_need() {
     assert_eq!(decided(&world), Step::Act(Action::RestartMembers { ordinals: vec![1] }));
 }
 
-fn unresponsive(seconds: i64) -> (Instance, Status, Observed) {
+pub(super) fn unresponsive(seconds: i64) -> (Instance, Status, Observed) {
     let mut world = well(3);
     world.2.members[1].health = Health::NotServing("no answer".to_owned());
     world.1.members[1].unresponsive_since = Some(at(NOW - seconds));
@@ -244,7 +244,7 @@ fn a_member_that_runs_and_does_not_serve_is_started_again_after_a_minute() {
 }
 
 /// `silent` members of `size` that have not answered for so many seconds, while none serves.
-fn none_serves(size: u8, unresponsive: &[u32], seconds: i64) -> (Instance, Status, Observed) {
+pub(super) fn none_serves(size: u8, unresponsive: &[u32], seconds: i64) -> (Instance, Status, Observed) {
     let mut world = well(size);
     world.2.membership = None;
     for (member, record) in world.2.members.iter_mut().zip(&mut world.1.members) {

@@ -82,6 +82,20 @@ fn so_does_one_that_runs_with_it_and_does_not_serve_for_a_minute() {
 }
 
 #[test]
+fn busy_or_once_frozen_member_does_not_fail_the_upgrade() {
+    let is_abandoned = |frozen_seconds, restarts| {
+        let mut world = upgrading(3, PATCH, 0, 0);
+        world.2.members[0].process = Process::Running;
+        world.2.members[0].health = Health::NotServing("no answer".to_owned());
+        world.2.members[0].liveness = Some(crate::liveness::Liveness { frozen_seconds, ..Default::default() });
+        world.1.members[0].unresponsive_since = Some(at(NOW - 600));
+        world.1.members[0].restarted_unresponsive = restarts;
+        decided(&world) == abandoned(0, Some(OLD))
+    };
+    assert_eq!([is_abandoned(0, 0), is_abandoned(10, 0), is_abandoned(10, 1)], [false, false, true]);
+}
+
+#[test]
 fn a_member_that_served_with_it_and_dies_later_is_only_started_again() {
     let mut world = upgrading(3, PATCH, 0, MOST_QUICK_ENDS);
     world.1.members[0].moved_from = None;

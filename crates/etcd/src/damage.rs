@@ -1,0 +1,221 @@
+//! Checks the database and the WAL of a member that is not running.
+//!
+//! Only definite damage is reported. Traces of an ordinary crash, such as a torn last WAL record, are not damage,
+//! because etcd repairs them when it starts.
+
+use std::{
+    fs::{self, File},
+    io::{self, BufReader, ErrorKind, Read},
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    bolt, crc,
+    offline::{LARGEST_FRAME, METADATA, frame_lengths, number, payload},
+    pages,
+};
+
+/// The record type that carries the checksum over from the previous WAL file.
+const CHECKSUM: u64 = 4;
+/// The unit in which a disk writes atomically.
+const SECTOR: u64 = 512;
+const READ_BYTES: usize = 1 << 20;
+
+/// Describes the first damage found in the data directory `data`. Blocks.
+///
+/// Fails if the files cannot be read, or as soon as `cancelled` returns true. The result is unknown then.
+pub fn find(data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {
+    let proceed = || if cancelled() { Err(io::Error::other("the check was cancelled")) } else { Ok(()) };
+    let member = data.join("member");
+    let logs = wal_files(&member.join("wal"))?;
+    for (position, path) in logs.iter().enumerate().rev() {
+        if let Some(damage) = check_wal(path, position + 1 == logs.len(), &proceed)? {
+            return Ok(Some(format!("the WAL file {} {damage}", path.file_name().unwrap_or_default().display())));
+        }
+    }
+    let mut file = match File::open(member.join("snap").join("db")) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(None),
+        opened => opened?,
+    };
+    let length = file.metadata()?.len();
+    // etcd initializes an empty file and replays the WAL into it.
+    if length == 0 {
+        return Ok(None);
+    }
+    let contents = match pages::used_bytes(&file, length) {
+        Ok(used) if used > length => {
+            return Ok(Some(format!("the database file is truncated to {length} of {used} bytes")));
+        }
+        Ok(_) => read_database(&mut file, &proceed),
+        Err(error) => Err(error),
+    };
+    match contents {
+        // A new member creates its database before its WAL, but applies no entry without one.
+        Ok(contents) => Ok((logs.is_empty() && contents.consistent_index > 0).then(|| "the WAL is missing".to_owned())),
+        Err(error) if error.kind() == ErrorKind::InvalidData => {
+            Ok(Some("the database file has a corrupt page".to_owned()))
+        }
+        Err(error) => Err(error),
+    }
+}
+
+fn read_database(file: &mut File, proceed: &dyn Fn() -> io::Result<()>) -> io::Result<bolt::Contents> {
+    let (mut reader, mut buffer) = (bolt::Reader::new(i64::MAX), vec![0; READ_BYTES]);
+    loop {
+        proceed()?;
+        match file.read(&mut buffer)? {
+            0 => return reader.finish(),
+            count => reader.update(&buffer[..count]),
+        }
+    }
+}
+
+/// The WAL files, oldest first.
+fn wal_files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+    let entries = match fs::read_dir(dir) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        listed => listed?,
+    };
+    let mut paths = entries.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
+    paths.retain(|path| path.extension().is_some_and(|extension| extension == "wal"));
+    paths.sort();
+    Ok(paths)
+}
+
+/// Verifies the checksum of each record. Only the newest file may end in a torn write.
+fn check_wal(path: &Path, is_newest: bool, proceed: &dyn Fn() -> io::Result<()>) -> io::Result<Option<String>> {
+    let file = File::open(path)?;
+    let length = file.metadata()?.len();
+    let mut log = BufReader::new(file);
+    let (mut offset, mut checksum, mut has_header) = (0, crc::EMPTY, false);
+    let mut record = Vec::new();
+    while offset + 8 <= length {
+        proceed()?;
+        let mut field = [0; 8];
+        log.read_exact(&mut field)?;
+        let (size, padding) = frame_lengths(field);
+        // The file is preallocated, so zeros follow the last record.
+        if size == 0 {
+            break;
+        }
+        let corrupt = || Ok(Some(format!("has a corrupt record at offset {offset}")));
+        if size > LARGEST_FRAME {
+            return corrupt();
+        }
+        if offset + 8 + size + padding > length {
+            if is_newest {
+                break;
+            }
+            return corrupt();
+        }
+        record.clear();
+        log.by_ref().take(size + padding).read_to_end(&mut record)?;
+        let message = usize::try_from(size).ok().and_then(|size| record.get(..size));
+        match message.and_then(|message| verify(message, checksum)) {
+            Some((kind, next)) => (checksum, has_header) = (next, has_header || kind == METADATA),
+            None if is_newest && is_torn(&record, offset + 8) => break,
+            None => return corrupt(),
+        }
+        offset += 8 + size + padding;
+    }
+    // etcd writes the header before it gives the file its name.
+    Ok((!has_header).then(|| "is empty".to_owned()))
+}
+
+/// Returns the record's type and the running checksum after it, or `None` if the record is corrupt.
+fn verify(message: &[u8], checksum: u32) -> Option<(u64, u32)> {
+    let (kind, stored) = (number(message, 1).ok()?, u32::try_from(number(message, 2).ok()?).ok()?);
+    (kind == CHECKSUM || crc::append(checksum, payload(message)) == stored).then_some((kind, stored))
+}
+
+/// Whether the record that starts at `offset` covers a sector that was never written. etcd applies the same test.
+fn is_torn(record: &[u8], offset: u64) -> bool {
+    let bytes = |count| usize::try_from(count).unwrap_or(usize::MAX);
+    let (first, rest) = record.split_at(bytes(SECTOR - offset % SECTOR).min(record.len()));
+    std::iter::once(first).chain(rest.chunks(bytes(SECTOR))).any(|sector| sector.iter().all(|byte| *byte == 0))
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use crate::testing::Database;
+
+    /// A header and two entries, followed by preallocated space. Each record takes 128 bytes.
+    fn wal() -> Vec<u8> {
+        let (mut bytes, mut checksum) = (Vec::new(), crc::EMPTY);
+        for kind in [1, 2, 2] {
+            let data = [kind; 110];
+            checksum = crc::append(checksum, &data);
+            bytes.extend(120_u64.to_le_bytes());
+            bytes.extend([0x08, kind, 0x10]);
+            bytes.extend([0, 7, 14, 21].map(|shift| u8::try_from(checksum >> shift & 0x7f).unwrap() | 0x80));
+            bytes.extend([u8::try_from(checksum >> 28).unwrap(), 0x1a, 110]);
+            bytes.extend(data);
+        }
+        bytes.resize(1024, 0);
+        bytes
+    }
+
+    fn database() -> Vec<u8> {
+        let applied = vec![(b"consistent_index".to_vec(), 7_u64.to_be_bytes().to_vec())];
+        Database { keys: vec![(2, b"value".to_vec())], compacted: 0, others: vec![("meta", applied)] }.file()
+    }
+
+    fn directory(database: &[u8], logs: &[&[u8]]) -> tempfile::TempDir {
+        let data = tempfile::tempdir().unwrap();
+        for dir in ["member/snap", "member/wal"] {
+            fs::create_dir_all(data.path().join(dir)).unwrap();
+        }
+        fs::write(data.path().join("member/snap/db"), database).unwrap();
+        for (number, log) in logs.iter().enumerate() {
+            fs::write(data.path().join(format!("member/wal/{number}.wal")), log).unwrap();
+        }
+        data
+    }
+
+    fn damage(database: &[u8], logs: &[&[u8]]) -> String {
+        find(directory(database, logs).path(), &|| false).unwrap().unwrap_or_default()
+    }
+
+    #[test]
+    fn intact_files_and_those_of_a_new_member_pass() {
+        assert_eq!(damage(&database(), &[&wal(), &wal()]), "");
+        assert_eq!(damage(&Database::default().file(), &[]), "");
+        assert_eq!(damage(&[], &[]), "");
+    }
+
+    #[test]
+    fn truncated_database_and_corrupt_page_are_found() {
+        let mut file = database();
+        assert!(damage(&file[..8192], &[&wal()]).starts_with("the database file is truncated to 8192 of"));
+        file[4 * 4096..5 * 4096].fill(0xff);
+        assert_eq!(damage(&file, &[&wal()]), "the database file has a corrupt page");
+        assert_eq!(damage(&[0xff; 8192], &[&wal()]), "the database file has a corrupt page");
+    }
+
+    #[test]
+    fn missing_empty_and_corrupt_wal_are_found() {
+        assert_eq!(damage(&database(), &[]), "the WAL is missing");
+        assert_eq!(damage(&database(), &[&[]]), "the WAL file 0.wal is empty");
+        assert_eq!(damage(&database(), &[&[0; 1024]]), "the WAL file 0.wal is empty");
+        let mut flipped = wal();
+        flipped[200] ^= 1;
+        assert_eq!(damage(&database(), &[&flipped]), "the WAL file 0.wal has a corrupt record at offset 128");
+    }
+
+    #[test]
+    fn torn_write_is_damage_only_in_an_older_file() {
+        let mut zeroed = wal();
+        zeroed[264..].fill(0);
+        for torn in [&zeroed[..], &wal()[..300]] {
+            assert_eq!(damage(&database(), &[torn]), "");
+            assert_eq!(damage(&database(), &[torn, &wal()]), "the WAL file 0.wal has a corrupt record at offset 256");
+        }
+    }
+
+    #[test]
+    fn cancelled_check_has_no_result() {
+        assert!(find(directory(&database(), &[&[0; 1024]]).path(), &|| true).is_err());
+    }
+}
