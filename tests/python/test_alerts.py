@@ -59,7 +59,8 @@ def events(api, instance, **filters):
 
 
 def freeze(server, instance, ordinals):
-    """Members that neither answer nor end: nobody starts them again for a while."""
+    """Stops members. The instance is paused first, because a frozen member would be restarted within seconds."""
+    Sdk(server).extension("PauseEtcdInstance", {"InstanceId": instance})
     processes = member_processes(server, instance)
     frozen = [processes[f"{instance}-etcd-{ordinal}"] for ordinal in ordinals]
     for process in frozen:
@@ -101,6 +102,7 @@ def test_a_lost_quorum_is_told_and_that_it_is_back_whoever_was_away_meanwhile(ha
     receiver.start()
     until("the end is told", lambda: receiver.heard("Quorum")[-1] == "resolved", 60)
     until("and of the members", lambda: receiver.heard("MembersHealthy")[-1] == "resolved", 60)
+    Sdk(server).extension("ResumeEtcdInstance", {"InstanceId": instance})
     assert receiver.heard("Quorum") == ["firing", "resolved"]
     assert receiver.heard("MembersHealthy") == ["firing", "resolved"]
     assert set(receiver.tokens) == {f"Bearer {TOKEN}"}

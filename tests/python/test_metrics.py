@@ -45,6 +45,7 @@ def test_every_member_has_its_metrics_and_a_dead_one_is_named(quick_server, vers
     refused("InvalidParameterValue", lambda: series(api, instance, "Disk"))
     # A member that does not answer has no newer points; the others go on.
     frozen = f"{instance}-etcd-2"
+    api.extension("PauseEtcdInstance", {"InstanceId": instance})  # or the frozen member would be restarted
     member_processes(server, instance)[frozen].kill(19)
     try:
         stands = series(api, instance, "OpenFiles")[frozen][-1][0]
@@ -57,3 +58,4 @@ def test_every_member_has_its_metrics_and_a_dead_one_is_named(quick_server, vers
         until("the others are read on", moved, 90)
     finally:
         member_processes(server, instance)[frozen].kill(18)
+        api.extension("ResumeEtcdInstance", {"InstanceId": instance})
