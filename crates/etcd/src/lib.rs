@@ -5,6 +5,7 @@ mod archive;
 mod bolt;
 pub mod catalogue;
 mod crc;
+pub mod damage;
 mod error;
 pub mod flags;
 pub mod offline;
