@@ -163,6 +163,13 @@ pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
             display.finish();
             return Ok(());
         }
+        // A failed step is retried for as long as its task is open.
+        if steps.iter().any(|step| step["LifeState"] == "failed")
+            && let Some(task) = super::change::tasks(client, id)?.first().filter(|task| task["LifeState"] == "failed")
+        {
+            display.finish();
+            bail!("cannot create {id}. {}", super::change::trouble(client, task)?);
+        }
         if began.elapsed() > limit {
             display.finish();
             let stuck = steps.iter().find(|step| step["LifeState"] != "success");

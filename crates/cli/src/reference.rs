@@ -40,6 +40,16 @@ mod tests {
     use super::*;
 
     #[test]
+    fn every_next_step_is_a_valid_command() {
+        use cetcd_core::next_step::NextStep::*;
+        let (id, cancel) = (InstanceId::parse("etcd-abcd1234").unwrap(), Cancel { task: "task".to_owned() });
+        for step in [Wait, ReadLogs, Renew, Resume, SupplyPassword, cancel, Recover, Restore, Unprotect, Delete] {
+            let line = step.command(&id);
+            help::command().try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
+        }
+    }
+
+    #[test]
     fn the_next_command_of_every_condition_is_one_that_the_command_line_takes() {
         let id = InstanceId::parse("etcd-abcd1234").unwrap();
         for kind in ConditionKind::ALL {

@@ -7,6 +7,7 @@ mod members;
 mod monitoring;
 mod recovery;
 mod restore;
+mod superseding;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 

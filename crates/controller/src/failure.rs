@@ -11,6 +11,8 @@ pub(crate) struct Failure {
     reason: Option<String>,
     /// How many tries in a row got no answer.
     unanswered: u32,
+    /// Whether `reason` is that a member rejected the login as root.
+    is_login_rejected: bool,
 }
 
 impl Failure {
@@ -21,11 +23,12 @@ impl Failure {
             Err(error) if error.is_unanswered() => {
                 self.unanswered = self.unanswered.saturating_add(1);
                 if self.unanswered >= UNANSWERED {
-                    self.reason = Some(error.to_string());
+                    (self.reason, self.is_login_rejected) = (Some(error.to_string()), false);
                 }
             }
             Err(error) if !error.is_race() && !error.is_too_early() => {
-                *self = Self { reason: Some(error.to_string()), unanswered: 0 };
+                let is_login_rejected = matches!(error, Error::Etcd(cetcd_etcd::Error::NotRoot { .. }));
+                *self = Self { reason: Some(error.to_string()), unanswered: 0, is_login_rejected };
             }
             _ => self.clear(),
         }
@@ -34,6 +37,11 @@ impl Failure {
     /// Nothing goes wrong any more.
     pub fn clear(&mut self) {
         *self = Self::default();
+    }
+
+    /// Whether the action failed for lack of root's password.
+    pub fn is_login_rejected(&self) -> bool {
+        self.is_login_rejected
     }
 
     /// What to tell, if anything.

@@ -18,6 +18,7 @@ mod driver;
 mod error;
 mod failure;
 mod fence;
+mod halt;
 mod last_served;
 mod metrics;
 mod observe;

@@ -8,7 +8,7 @@ use cetcd_core::{
     health,
     observed::Observed,
     plan::{Decision, Inputs, Step, decide},
-    reason::Reason,
+    reason::{Fact, Reason},
     starts::FailedStarts,
 };
 use cetcd_store::{
@@ -25,6 +25,7 @@ use crate::{
     act::{Subject, act},
     failure::Failure,
     fence,
+    halt::{self, FailedInstalls},
     last_served::LastServed,
     observe::{Memory, observe},
     operation,
@@ -67,6 +68,7 @@ pub struct Reconciler {
     watched_until: Option<Timestamp>,
     failure: Failure,
     failed_starts: FailedStarts,
+    failed_installs: FailedInstalls,
     served: LastServed,
     unrecorded: UnrecordedEvents,
     overlay: StatusOverlay,
@@ -93,6 +95,7 @@ impl Reconciler {
             watched_until: None,
             failure: Failure::default(),
             failed_starts,
+            failed_installs: FailedInstalls::default(),
             served,
             unrecorded,
             overlay,
@@ -148,7 +151,8 @@ impl Reconciler {
         };
         inputs.may_refresh = self.refresh.is_allowed(&inputs);
         let decision = decide(&inputs);
-        let failure = self.failure(&decision, &status.value, &observed);
+        let halted = halt::remaining(&inputs).map(|halt| halt.reason.clone());
+        let failure = halted.unwrap_or_else(|| self.failure(&decision, &status.value, &observed));
         let events = self.unrecorded.waiting();
         let findings = Findings { inputs, decision: &decision, failure, served: &self.served, events };
         let status = match record(&self.world, &self.reading, &instance, &status, &findings).await {
@@ -182,7 +186,8 @@ impl Reconciler {
                     self.failure.clear();
                 }
                 let is_soon = until.is_some_and(|until| until > now && until.duration_since(now) <= SOON);
-                let is_brief = is_unconfirmed || is_soon || status.value.restore.under_way().is_some();
+                let is_restoring = status.value.restore.under_way().is_some() && status.value.halt.is_none();
+                let is_brief = is_unconfirmed || is_soon || is_restoring;
                 Ok(if is_brief { Reconciled::WaitingBriefly } else { Reconciled::Waiting })
             }
             Step::Converged => {
@@ -216,6 +221,9 @@ impl Reconciler {
         let not_open = observed.endpoint.public.as_ref().and_then(|public| public.error.as_deref());
         match self.failure.reason().or(observed.refused.as_deref()).or(not_open) {
             _ if decision.step == Step::Converged => Reason::default(),
+            Some(words) if observed.refused.is_some() || self.failure.is_login_rejected() => {
+                Reason::words(words).and(Fact::AwaitsRootPassword)
+            }
             Some(words) => Reason::words(words),
             None => health::why_members_end(status, observed),
         }
@@ -252,6 +260,11 @@ impl Reconciler {
         self.failure.note(outcome.as_ref().copied());
         if outcome.is_ok() {
             operation::note(&self.world, &subject, &action).await?;
+        }
+        if action == Action::InstallVersion
+            && let Some(error) = self.failed_installs.note(&outcome, self.world.clock.now())
+        {
+            halt::fail_creation(&self.world, &subject, error).await?;
         }
         if matches!(action, Action::EnableAuth | Action::DisableAuth) {
             self.memory.forget_auth();

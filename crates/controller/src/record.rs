@@ -20,7 +20,7 @@ use cetcd_store::{
     records::{self, Record},
 };
 
-use crate::{Error, Result, World, last_served::LastServed, reading::Reading};
+use crate::{Error, Result, World, halt, last_served::LastServed, reading::Reading};
 
 /// What a reconciliation has found out.
 pub(crate) struct Findings<'a> {
@@ -47,7 +47,9 @@ pub(crate) async fn record(
     let id = &instance.value.id;
     let tasks = reading.open_tasks().await?;
     let tasks: Vec<_> = tasks.into_iter().filter(|task| task.value.kind.changes_instance()).collect();
-    let mut next = next_status(findings, tasks.first().map(|task| task.value.kind));
+    let reopened = halt::reopened_creation(world, &findings.inputs);
+    let changing = tasks.first().map(|task| &task.value).or(reopened.as_ref());
+    let mut next = next_status(findings, changing.map(|task| task.kind));
     // What happens to an instance that goes away goes with it.
     let mut emitted = Vec::new();
     if !instance.value.spec.requests.deleting {
@@ -68,6 +70,9 @@ pub(crate) async fn record(
     let mut changed = status_changed;
     if status_changed {
         txn = txn.then(records::put_status(id, &next));
+    }
+    if let Some(task) = &reopened {
+        txn = txn.then(records::put_task(task));
     }
     let mut ended = Vec::new();
     for Record { value: mut task, revision } in tasks {
@@ -118,6 +123,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         next.rotation.settled = next.rotation.trust;
         next.operation = None;
     }
+    next.halt = halt::remaining(&findings.inputs).cloned();
     next.strangers = membership::noted_strangers(status, observed, now);
     for record in &mut next.members {
         record.identity = membership::learned(status, observed, record);

@@ -24,6 +24,7 @@ pub mod lease;
 pub mod member;
 pub mod membership;
 pub mod network;
+pub mod next_step;
 pub mod observed;
 pub mod operation;
 pub mod owner;

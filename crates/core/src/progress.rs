@@ -34,9 +34,9 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         StepName::BackupEtcd => {
             status.is_secured(&instance.spec) || status.members.iter().all(|member| member.run.version == *version)
         }
-        StepName::BackupReplaced => {
-            restored(instance, status) || status.restore.under_way().is_some_and(|restoring| restoring.backed_up)
-        }
+        StepName::BackupReplaced => status
+            .restore_under_way(instance)
+            .is_none_or(|wanted| status.begun(wanted).is_some_and(|own| own.backed_up)),
         StepName::RestoreEtcd => restored(instance, status) || restore::all_have_it(instance, status, observed),
         StepName::CheckEtcd => restored(instance, status),
         StepName::TrustAuthority => {
@@ -127,7 +127,9 @@ pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<Task
 /// What the record alone says, where no task changes the instance.
 fn without_task(instance: &Instance, status: &Status) -> Phase {
     let holds = |kind| status.conditions.iter().any(|condition| condition.kind == kind && condition.holds);
-    if !restored(instance, status) {
+    if status.halted(instance).is_some() {
+        Phase::Abnormal
+    } else if !restored(instance, status) {
         Phase::Restoring
     } else if status.observed_generation == 0 {
         Phase::Creating

@@ -175,6 +175,11 @@ impl QuorumLoss {
         self.listed && together < quorum(self.voters)
     }
 
+    /// Whether a member survives and none knows of a leader. During an election no member serves for a moment.
+    pub fn is_recoverable(&self) -> bool {
+        !self.survivors.is_empty() && !self.survivors.iter().any(|survivor| survivor.led)
+    }
+
     /// Whether every voter is confirmed to have no data, so that only a snapshot can bring the cluster back.
     pub fn is_total(&self) -> bool {
         !self.lost.is_empty() && self.survivors.is_empty() && self.unresponsive.is_empty()

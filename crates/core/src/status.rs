@@ -1,11 +1,13 @@
 //! What the controller recorded of an instance. The API only reads it.
 
+mod halt;
 mod restore;
 mod times;
 mod upgrade;
 
 use std::net::SocketAddr;
 
+pub use halt::{Halt, Lack};
 pub use restore::{RestoreState, Restored, Restoring};
 pub use upgrade::{FailedUpgrade, UpgradeSnapshot, UpgradeState};
 
@@ -97,6 +99,9 @@ pub struct Status {
     /// The last restore that was done.
     #[serde(default)]
     pub restored: Option<Restored>,
+    /// Why the instance has no cluster to run. Read it with [`Status::halted`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub halt: Option<Halt>,
     /// Members that a person added to the cluster and that never started.
     #[serde(default)]
     pub strangers: Vec<Stranger>,

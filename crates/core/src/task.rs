@@ -229,6 +229,11 @@ impl Task {
         self.state == TaskState::Process
     }
 
+    /// Whether the last attempt at its current step failed.
+    pub fn is_failing(&self) -> bool {
+        self.steps.iter().any(|step| step.state == StepState::Failed)
+    }
+
     /// Records that the first `passed` steps are passed and the next one runs; a step never goes back.
     /// Answers whether anything changed.
     pub fn advance(&mut self, passed: usize, now: Timestamp) -> bool {

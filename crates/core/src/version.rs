@@ -19,6 +19,11 @@ pub struct EtcdVersion {
 }
 
 impl EtcdVersion {
+    /// etcd reads the data of its own minor version and of the previous one.
+    pub fn reads_data_of(&self, writer: &Self) -> bool {
+        self.major == writer.major && (self.minor == writer.minor || self.minor == writer.minor + 1)
+    }
+
     /// A version without a suffix.
     pub const fn new(major: u16, minor: u16, patch: u16) -> Self {
         Self { major, minor, patch, suffix: String::new() }

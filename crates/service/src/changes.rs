@@ -1,5 +1,6 @@
 //! How handlers write: one transaction with preconditions, retried if it loses a race.
 
+pub(crate) mod admission;
 pub(crate) mod commit;
 pub(crate) mod converge;
 pub(crate) mod ownership;

@@ -19,7 +19,7 @@ use cetcd_store::{
     records::{self, Record},
 };
 
-use super::{Subject, maintenance::snapshot_for_change, required, settled, write_status};
+use super::{Subject, maintenance::snapshot_for_change, required, settled, superseding, write_status};
 use crate::{
     Error, Result, World,
     backups::{BackupError, Cause},
@@ -123,7 +123,7 @@ async fn highest_seen(world: &World, subject: &Subject<'_>, restore: &Restore) -
 }
 
 /// The revision that the keys begin with which a restore makes.
-fn beginning(restoring: &Restoring) -> i64 {
+pub(super) fn beginning(restoring: &Restoring) -> i64 {
     let contents = restoring.snapshot.as_ref().and_then(|snapshot| snapshot.contents.as_ref());
     let held = contents.map_or(0, |contents| contents.revision);
     restoring.above.max(held).saturating_add_unsigned(DEFAULT_BUMP)
@@ -162,7 +162,7 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     };
     let id = &subject.instance.value.id;
     let mut status = subject.status.value.clone();
-    status.restore = RestoreState::UnderWay(Restoring {
+    let restoring = Restoring {
         id: restore.id.clone(),
         snapshot: Some(Box::new(snapshot.clone())),
         above: highest_seen(world, subject, restore).await?,
@@ -171,7 +171,8 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         backed_up: false,
         cluster_id: None,
         again: None,
-    });
+    };
+    status.restore = RestoreState::UnderWay(superseding::continuing(subject, restoring, world.clock.now()));
     // What is restored needs no recovery any more: one that went on would take the new cluster apart.
     status.quorum = QuorumState::Held;
     snapshot.hold_for(&restore.id, world.clock.now());
@@ -194,7 +195,8 @@ pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<()> 
         fetched => fetched?,
     }
     let serves = subject.observed.members.iter().any(|member| member.serving().is_some());
-    if subject.status.value.cluster_id.is_some() && !restore.skip_backup && serves {
+    let has_own_data = subject.status.value.cluster_id.is_some() && begun(subject)?.again.is_none();
+    if has_own_data && !restore.skip_backup && serves {
         let origin = Origin::BeforeRestore { restore: restore.id.clone() };
         snapshot_for_change(world, subject, origin).await?;
     } else {
@@ -207,19 +209,21 @@ pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<()> 
 }
 
 /// Ends a restore before it touched anything, since its snapshot is damaged or gone: its task fails, and a damaged one is
-/// known for what it is. A new instance has nothing to go on with: it goes on to fail until its owner deletes it.
+/// known for what it is. An instance that has no data to continue with is halted.
 async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: &BackupError) -> Result<()> {
     let id = &subject.instance.value.id;
     let now = world.clock.now();
-    let refusal = Reason::from(Fact::RestoreRefused { error: error.to_string() });
+    let halt = superseding::halt_after(subject, error);
+    let refused = || Reason::from(Fact::RestoreRefused { error: error.to_string() });
+    let refusal = halt.as_ref().map_or_else(refused, |halt| halt.reason.clone());
     tracing::error!(instance = %id, snapshot = restore.snapshot, %error, "refused a restore");
     let mut status = subject.status.value.clone();
-    if status.cluster_id.is_some() {
+    if halt.is_none() {
         status.restore = RestoreState::Refused(restore.id.clone());
     }
-    let mut txn = Txn::new()
-        .when(Compare::mod_revision(records::status_key(id), subject.status.revision))
-        .then(records::put_status(id, &status));
+    status.halt = halt;
+    // If another restore was accepted meanwhile, the open task is that one's.
+    let mut txn = subject.unless_changed().then(records::put_status(id, &status));
     for Record { value: mut task, revision } in open_tasks(world.store.as_ref(), id).await? {
         if task.kind == TaskKind::RestoreRemoteSnapshot {
             task.fail(refusal.clone(), now);
@@ -236,11 +240,7 @@ async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: 
         }
     });
     let txn = txn.await?;
-    settled(world.store.txn(txn).await?.succeeded, "the status")?;
-    if status.cluster_id.is_some() {
-        return Ok(());
-    }
-    Err(BackupError { reason: refusal.english(), cause: error.cause }.into())
+    settled(world.store.txn(txn).await?.succeeded, "the status")
 }
 
 /// Makes the members' data beside theirs, all of it, and only then swaps.

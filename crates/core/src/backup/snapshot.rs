@@ -256,6 +256,11 @@ impl Snapshot {
             && self.restore_test.as_ref().is_none_or(|restore_test| restore_test.passed)
     }
 
+    /// Whether a restore of it into an instance of this version would be accepted.
+    pub fn is_restorable_with(&self, version: &EtcdVersion) -> bool {
+        self.is_good() && self.contents.as_ref().is_some_and(|all| version.reads_data_of(&all.version))
+    }
+
     /// Whether it was restored once, and was what it should be.
     pub fn is_verified(&self) -> bool {
         self.is_good() && self.restore_test.is_some()

@@ -118,7 +118,7 @@ pub struct Requests {
     #[serde(default)]
     pub credentials: CredentialsSpec,
     /// The generation at which a quorum recovery was last requested, or 0. The request is in force until the instance has
-    /// converged on that generation.
+    /// converged on that generation, or until a restore resets it.
     #[serde(default)]
     pub recovery_asked: u64,
     /// The last requested restore. The status says whether it has finished.

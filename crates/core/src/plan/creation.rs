@@ -1,7 +1,7 @@
 //! The beginning and the end of an instance: up to the moment when its cluster has an ID, and its deletion.
 
 use super::{Action, Fact, Inputs, ObservedMember, Plan, Process, certificates, restart, unresponsive};
-use crate::{Instance, Status, membership::founded_cluster, slots::slots};
+use crate::{Instance, Status, membership::founded_cluster, slots::slots, status::Lack};
 
 /// Nothing that serves a client or runs may be left when its data goes, and nothing at all when the records go.
 pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
@@ -24,6 +24,12 @@ pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
         _ => Action::Forget,
     };
     Some(action.because(Fact::IsDeleted))
+}
+
+/// Leaves the members alone after a failed restore left them without usable data.
+pub(super) fn await_owner(inputs: &Inputs<'_>) -> Option<Plan> {
+    let halt = inputs.status.halted(inputs.instance).filter(|halt| halt.lacks == Lack::Data)?;
+    Some(Plan::wait(None, halt.reason.clone()))
 }
 
 /// Everything up to the moment when the cluster has an ID.

@@ -44,9 +44,9 @@ impl<'a> Inputs<'a> {
         self.policies.in_window(&self.instance.spec, self.now)
     }
 
-    /// The pause that is in force. It does not keep an instance open whose lease has ended.
+    /// The pause that is in force. Only its owner ends it.
     pub fn pause(&self) -> Option<&'a Pause> {
-        self.instance.spec.meta.pause.as_ref().filter(|_| self.isolated().is_none())
+        self.instance.spec.meta.pause.as_ref()
     }
 
     /// Whether a person asked for this to be done to the member, and it was not yet.

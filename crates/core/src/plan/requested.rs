@@ -1,20 +1,43 @@
 //! What a person asked for: a pause, or an operation that is done once.
 
-use super::{Action, Fact, Inputs, Plan, internet, maintenance};
+use super::{Action, Fact, Inputs, Plan, internet, maintenance, serving_clients};
 use crate::{
     health::why_paused,
     operation::{Operation, OperationKind},
 };
 
-/// Does nothing while a person works on the instance. Only a public address that nothing guards any more is closed.
+/// Leaves the members alone while a person works on the instance. Only access through the endpoint still changes: it follows
+/// the lease, and a public address that nothing guards any more is closed.
 pub(super) fn pause(inputs: &Inputs<'_>) -> Option<Plan> {
     let pause = inputs.pause()?;
+    if let Some(plan) = follow_lease(inputs) {
+        return Some(plan);
+    }
     let endpoint = &inputs.observed.endpoint;
     if endpoint.public.is_some() && internet::route(inputs).is_none() {
         let close = Action::ServeEndpoint { backends: endpoint.backends.clone(), public: None };
         return Some(close.because(internet::not_public(inputs.instance, inputs.observed)));
     }
     Some(Plan::wait(None, why_paused(pause)))
+}
+
+/// Blocks the clients of an expired instance, and admits them again after its renewal.
+fn follow_lease(inputs: &Inputs<'_>) -> Option<Plan> {
+    let Inputs { instance, status, observed, .. } = *inputs;
+    let endpoint = &observed.endpoint;
+    if let Some(at) = inputs.isolated() {
+        let is_open = !endpoint.backends.is_empty() || endpoint.public.is_some();
+        let close = Action::ServeEndpoint { backends: Vec::new(), public: None };
+        return is_open.then(|| close.because(Fact::LeaseEnded { at }));
+    }
+    // Apart from isolation, only a recovery leaves an open endpoint without backends.
+    let was_isolated = inputs.policies.isolate_expired && endpoint.routed && endpoint.backends.is_empty();
+    if !was_isolated || status.quorum.recovery().is_some() || status.restore_under_way(instance).is_some() {
+        return None;
+    }
+    let backends = serving_clients(status, observed, inputs.cluster_id());
+    let public = internet::route(inputs);
+    (!backends.is_empty()).then(|| Action::ServeEndpoint { backends, public }.because(Fact::EndpointOutdated))
 }
 
 /// The next step of an operation. Every member serves when this is asked.

@@ -104,6 +104,14 @@ pub const RULES: &[Rule] = &[
         "创建、修改和删除 Kubernetes 对象，使每个成员都有自己的 Pod、存储卷声明和 Service。",
         nodes::apply_objects,
     ),
+    // Otherwise an empty cluster would be bootstrapped, or members with different data would be started.
+    rule(
+        "await-owner",
+        Hosted,
+        "Waiting for another restore or for deletion, because a restore failed and left no usable data.",
+        "恢复失败且没有可用的数据，等待再次恢复或删除实例。",
+        creation::await_owner,
+    ),
     // What is replaced is not repaired.
     rule(
         "restore",

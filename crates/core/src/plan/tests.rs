@@ -10,6 +10,7 @@ mod cancel;
 mod cluster;
 mod doubt;
 mod guarded;
+mod halt;
 mod healing;
 mod internet;
 mod last;

@@ -336,6 +336,8 @@ facts! {
     AuthUnknown "the cluster did not report whether authentication is on" / "集群未返回认证是否开启",
     AuthIsOff "authentication is off but should be on" / "认证处于关闭状态，期望为开启",
     AuthIsOn "authentication is on but should be off" / "认证处于开启状态，期望为关闭",
+    AwaitsRootPassword
+        "changes and repairs wait until cetcd can log in as root" / "在 cetcd 能以 root 登录之前，变更和修复都会等待",
     PasswordIsNew "the new root password has not been applied yet" / "root 的新密码尚未生效",
 
     // Quarantine.
@@ -385,8 +387,10 @@ facts! {
         "interrupted by a forced recovery after quorum was lost. The change will be applied after the recovery"
         / "法定人数丢失并已请求恢复，此变更将在恢复后完成",
     OvertakenByRestore
-        "interrupted by a restore after quorum was lost. The change will continue after the restore"
-        / "法定人数丢失并已请求从快照恢复，此变更将在恢复后继续",
+        "interrupted by a restore. The change will continue after the restore" / "已请求从快照恢复，此变更将在恢复后继续",
+    WithdrawnForRecovery
+        "cancelled by a restore or a forced recovery. Request the change again when the instance is running"
+        / "已请求从快照恢复或强制恢复，此变更已取消。请在实例恢复运行后重新提交",
     OvertakenByAnotherRestore "superseded by a newer restore" / "已被另一次恢复取代",
     OvertakenByConfiguration "superseded by a newer configuration change" / "已被另一次配置变更取代",
     OvertakenByPassword "superseded by a newer password change" / "已被另一次密码修改取代",
@@ -396,6 +400,15 @@ facts! {
     InstanceDeleted "the instance was deleted" / "实例已删除",
     SnapshotDeleted "the snapshot was deleted" / "快照已删除",
     RestoreRefused { error: String } "{error}. No data was replaced" / "{error}。未替换任何数据",
+    NewInstanceHasNoData { error: String, id: String }
+        "{error}. The new instance has no data. Delete it with `cetcd delete {id}`, then restore another snapshot"
+        / "{error}。新实例没有任何数据。请用 `cetcd delete {id}` 删除它，再恢复其他快照",
+    RestoreLeftNoData { error: String, id: String }
+        "{error}. An earlier restore had already begun to replace the data, so the instance stays down. Run `cetcd snapshot restore {id} --latest --replace` to restore another snapshot"
+        / "{error}。此前的一次恢复已开始替换数据，因此实例保持停止。请执行 `cetcd snapshot restore {id} --latest --replace` 恢复其他快照",
+    CreationAwaitsBinaries { version: EtcdVersion, id: String }
+        "the creation continues automatically once etcd {version} can be installed. To give up, run `cetcd delete {id}`"
+        / "etcd {version} 可以安装后，创建会自动继续。如需放弃，请执行 `cetcd delete {id}`",
 
     // Monitoring.
     PrometheusMissing { id: String } "Prometheus instance {id} does not exist" / "Prometheus 实例 {id} 不存在",

@@ -55,14 +55,7 @@ impl Service {
         let Some(task) = task else {
             return if instance.spec.requests.deleting { Err(being_deleted(id)) } else { Ok(()) };
         };
-        let (kind, task) = (task.type_name(), &task.id);
-        Err(Error::new(
-            Code::OperationDenied,
-            format!(
-                "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
-            ),
-            format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
-        ))
+        Err(crate::changes::admission::busy(&task))
     }
 }
 

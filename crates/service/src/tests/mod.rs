@@ -3,6 +3,7 @@
 //! The handlers on a store in memory, with a view that follows it, and no controller: statuses are written by hand.
 
 mod accounts;
+mod admission;
 mod attributes;
 mod auth;
 mod authorize;

@@ -95,3 +95,14 @@ async fn another_accounts_instance_is_not_recovered() {
         refusal(bench.ask_as::<RecoverEtcdInstance>(&other, recover(&id, dry_run)).await, Code::ResourceNotFound);
     }
 }
+
+#[tokio::test]
+async fn members_that_reject_the_login_are_not_recovered() {
+    use cetcd_core::{condition, reason::Fact};
+    let (bench, id) = without_quorum(vec![survivor(0, 7)]).await;
+    let mut status = Status::clone(&bench.service.view.status(&id).unwrap());
+    condition::set(&mut status.conditions, ConditionKind::Reconciled, false, Fact::AwaitsRootPassword, at(5));
+    bench.set_status(&id, &status).await;
+    let text = refusal(bench.ask::<RecoverEtcdInstance>(recover(&id, false)).await, Code::OperationDenied);
+    assert!(text.contains("cetcd auth password"), "{text}");
+}

@@ -1,8 +1,8 @@
 use cetcd_api::{
     actions::{
         DescribeEtcdDeletedInstances, DescribeEtcdDeletedInstancesRequest, DescribeEtcdHealth,
-        DescribeEtcdHealthRequest, ResizeEtcdInstance, ResizeEtcdInstanceRequest, RestoreEtcdSnapshot,
-        RestoreEtcdSnapshotRequest, ScanEtcdBackups, ScanEtcdBackupsRequest,
+        DescribeEtcdHealthRequest, RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, ScanEtcdBackups,
+        ScanEtcdBackupsRequest,
     },
     structures::EtcdRestoreTarget,
 };
@@ -11,14 +11,12 @@ use cetcd_core::{
     instance::Spec,
     reason::LostVoter,
     recovery::{QuorumLoss, QuorumState},
-    status::{RestoreState, Restoring},
-    task::TaskKind,
 };
 
 use super::{snapshots::taken, *};
 
 /// A running instance with the snapshot `s`.
-async fn backed_up() -> (Bench, InstanceId, Snapshot) {
+pub async fn backed_up() -> (Bench, InstanceId, Snapshot) {
     let (bench, id) = settled().await;
     bench.set_status(&id, &Status { cluster_id: Some(7), ..running(3) }).await;
     let snapshot = taken(&bench, &id, "s").await;
@@ -124,7 +122,7 @@ async fn deleted_instances_are_listed_for_their_owner_only() {
 }
 
 /// Member 0 and 1 have no data. Member 2 has none either, unless it is `unresponsive`.
-fn without_quorum(unresponsive: Vec<u32>) -> Status {
+pub fn without_quorum(unresponsive: Vec<u32>) -> Status {
     let loss = QuorumLoss {
         since: at(5),
         joined_at: None,
@@ -147,33 +145,6 @@ async fn data_is_lost_only_if_no_member_may_have_any() {
         let request = DescribeEtcdHealthRequest { instance_id: id.to_string() };
         assert_eq!(bench.ask::<DescribeEtcdHealth>(request).await.unwrap().data_lost, is_lost);
     }
-}
-
-#[tokio::test]
-async fn a_restore_replaces_a_change_that_has_no_quorum() {
-    let (bench, id, _) = backed_up().await;
-    bench.ask::<ResizeEtcdInstance>(ResizeEtcdInstanceRequest { instance_id: id.to_string(), size: 5 }).await.unwrap();
-    let restore = || bench.ask::<RestoreEtcdSnapshot>(request(&id, None));
-    refusal(restore().await, Code::OperationDenied);
-    bench.set_status(&id, &without_quorum(vec![])).await;
-    restore().await.unwrap();
-    let first = bench.service.changing_task(&id).unwrap();
-    assert_eq!((first.kind, bench.instance(&id).await.spec.cluster.size), (TaskKind::RestoreRemoteSnapshot, 5));
-
-    refusal(restore().await, Code::OperationDenied);
-    let mut failing = Task::clone(&first);
-    failing.report("access denied", at(9));
-    bench.write(Txn::new().then(records::put_task(&failing))).await;
-    let begun = |backed_up| {
-        let (id, token) = (String::new(), String::new());
-        let restoring = Restoring { id, snapshot: None, above: 0, token, backed_up, cluster_id: None, again: None };
-        Status { restore: RestoreState::UnderWay(restoring), ..without_quorum(vec![]) }
-    };
-    bench.set_status(&id, &begun(true)).await;
-    refusal(restore().await, Code::OperationDenied);
-    bench.set_status(&id, &begun(false)).await;
-    restore().await.unwrap();
-    assert_ne!(bench.service.changing_task(&id).unwrap().id, first.id);
 }
 
 #[tokio::test]

@@ -98,3 +98,14 @@ async fn nothing_is_changed_of_an_instance_that_is_not_paid_for() {
     let refused = refusal(bench.ask::<ModifyEtcdSettings>(larger).await, Code::OperationDenied);
     assert!(refused.contains("RenewEtcdInstance"), "{refused}");
 }
+
+#[tokio::test]
+async fn expired_instance_is_left_alone_while_paused() {
+    let (bench, id, since) = isolated().await;
+    let mut instance = bench.instance(&id).await;
+    instance.spec.meta.pause = Some(cetcd_core::operation::Pause { since, note: String::new() });
+    bench.write(Txn::new().then(records::put_instance(&instance))).await;
+    let before = bench.everything().await;
+    bench.service.end_expired(later(since, 2 * DAY)).await;
+    assert_eq!(bench.everything().await, before);
+}

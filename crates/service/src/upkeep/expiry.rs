@@ -17,7 +17,9 @@ impl Service {
             let since = self.view.status(&id).and_then(|status| status.isolated_since);
             let (Some(since), Some(instance)) = (since, self.view.instance(&id)) else { continue };
             let instance = instance.value;
-            if instance.spec.requests.deleting || instance.spec.meta.deletion_protection {
+            let meta = &instance.spec.meta;
+            // Somebody is working on a paused instance, and may be changing its data by hand.
+            if instance.spec.requests.deleting || meta.deletion_protection || meta.pause.is_some() {
                 continue;
             }
             if let Err(error) = self.end(&instance, since, now).await {

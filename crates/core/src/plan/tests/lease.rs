@@ -10,7 +10,8 @@ use crate::{
     health::lease_grade,
     instance::Charge,
     lease::PREPAID,
-    observed::Observed,
+    observed::{Health, Observed, Process},
+    operation::Pause,
     policies::Policies,
     testing::{Given, at, client},
 };
@@ -62,4 +63,20 @@ fn it_is_more_urgent_a_week_three_days_and_a_day_before_the_end() {
     let grades = [7, 4, 3, 2, 1, 0].map(grade);
     let [info, warning, critical] = [Severity::Info, Severity::Warning, Severity::Critical].map(Some);
     assert_eq!(grades, [info, info, warning, warning, critical, critical]);
+}
+
+#[test]
+fn expiry_blocks_clients_but_does_not_end_a_pause() {
+    let mut world = prepaid();
+    world.0.spec.meta.pause = Some(Pause { since: at(0), note: String::new() });
+    (world.2.members[0].process, world.2.members[0].health) = (Process::Absent, Health::NotAsked);
+    assert_eq!(at_the_end(&world, END), Step::Act(Action::ServeEndpoint { backends: Vec::new(), public: None }));
+    world.2.endpoint.backends.clear();
+    assert_eq!(at_the_end(&world, END), Step::Wait { until: None }, "the stopped member stays stopped");
+
+    world.0.spec.meta.charge.paid_until = Some(at(END + DAY));
+    let backends = vec![client(1), client(2)];
+    assert_eq!(at_the_end(&world, END), Step::Act(Action::ServeEndpoint { backends: backends.clone(), public: None }));
+    world.2.endpoint.backends = backends;
+    assert_eq!(at_the_end(&world, END), Step::Wait { until: None });
 }

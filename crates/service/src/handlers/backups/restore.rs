@@ -8,14 +8,12 @@ use cetcd_api::{
     structures::EtcdRestoreTarget,
 };
 use cetcd_core::{
-    EtcdVersion, Instance, InstanceId, Status,
+    EtcdVersion, Instance, InstanceId,
     backup::{Contents, Outline, Snapshot, SnapshotState},
     instance::{Auth, ClusterSpec, DEFAULT_SIZE, LARGEST_QUOTA, Meta, Requests, Restore, Spec},
-    reason::Fact,
     recovery::QuorumState,
     task::TaskKind,
 };
-use cetcd_store::{Compare, records};
 
 use super::{
     snapshots::{not_found, not_taken},
@@ -24,8 +22,8 @@ use super::{
 use crate::{
     Context, Handler, Service,
     changes::{
-        commit::store_error,
-        converge::{ChangeOptions, Overtakes},
+        admission::{Intent, Rescue},
+        converge::ChangeOptions,
     },
     handlers::{
         instances::{create::Wanted, parameters, settings::Settings},
@@ -92,42 +90,26 @@ impl Service {
     ) -> Result<(), Error> {
         let change = |instance: &mut Instance| {
             check_version(contents, &instance.spec.cluster.version)?;
-            if !restore.skip_backup {
+            if !restore.skip_backup && self.has_data_to_back_up(instance) {
                 self.require_writable_storage(instance)?;
             }
             instance.spec.requests.restore = Some(restore.clone());
+            // A pending forced recovery must not be applied to the restored cluster.
+            instance.spec.requests.recovery_asked = 0;
             Ok(())
         };
         self.retry(id.as_str(), || async {
-            let options = self.replacing_stuck_task(id).await?;
+            let options = ChangeOptions { intent: Intent::Rescue(Rescue::Restore), ..ChangeOptions::default() };
             let kind = TaskKind::RestoreRemoteSnapshot;
             Ok(self.try_converge(context, id.as_str(), kind, &change, options).await?.then_some(()))
         })
         .await
     }
 
-    /// Lets a restore replace the open task of an instance without a quorum, where no change can finish. Another restore is
-    /// replaced only while it fails and has not touched the members: if the new one were then refused, the instance would
-    /// be left with half of each data set.
-    async fn replacing_stuck_task(&self, id: &InstanceId) -> Result<ChangeOptions, Error> {
-        let mut options = ChangeOptions::default();
-        let has_no_quorum = self.view.status(id).is_some_and(|status| status.quorum != QuorumState::Held);
-        let Some(kind) = self.changing_task(id).filter(|_| has_no_quorum).map(|task| task.kind) else {
-            return Ok(options);
-        };
-        if kind != TaskKind::RestoreRemoteSnapshot {
-            options.overtakes = Some(Overtakes { kind, why: Fact::OvertakenByRestore, only_if_failing: false });
-            return Ok(options);
-        }
-        let key = records::status_key(id);
-        let status = records::get::<Status>(self.store.as_ref(), &key).await;
-        if let Some(status) = status.map_err(|error| store_error("read a status", &error))?
-            && !status.value.restore.under_way().is_some_and(|begun| begun.backed_up)
-        {
-            options.overtakes = Some(Overtakes::failing(kind, Fact::OvertakenByAnotherRestore));
-            options.extra.when.push(Compare::mod_revision(key, status.revision));
-        }
-        Ok(options)
+    /// Whether a restore would start with a snapshot of the present data. That needs a cluster that serves.
+    fn has_data_to_back_up(&self, instance: &Instance) -> bool {
+        let status = self.view.status(&instance.id);
+        status.is_none_or(|status| status.quorum == QuorumState::Held && status.halted(instance).is_none())
     }
 
     /// The desired state of the instance that a snapshot was taken from, as far as the caller may know it.
@@ -297,10 +279,9 @@ fn restorable(snapshot: &Snapshot) -> Result<&Contents, Error> {
     ))
 }
 
-/// etcd reads the data of its own minor version, and that of the one before.
 fn check_version(contents: &Contents, to: &EtcdVersion) -> Result<(), Error> {
     let from = &contents.version;
-    if to.major == from.major && (to.minor == from.minor || to.minor == from.minor + 1) {
+    if to.reads_data_of(from) {
         return Ok(());
     }
     Err(Error::new(

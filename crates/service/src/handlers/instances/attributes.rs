@@ -14,6 +14,7 @@ use super::{internet::needs_auth, parameters};
 use crate::{
     Context, Handler, Service,
     changes::{
+        admission::Intent,
         commit::store_error,
         converge::{ChangeOptions, Secret},
     },
@@ -40,6 +41,12 @@ impl Handler<ModifyEtcdAttribute> for Service {
         if request.enable_auth == Some(false) && self.auth_is_on(&instance).await == Some(true) {
             return Err(stays_on(&instance.id));
         }
+        let intent = if request.password.is_some() {
+            let matters = request.enable_auth == Some(true) && self.changing_task(&instance.id).is_some();
+            Intent::Password { auth_is_on: matters && self.auth_is_on(&instance).await == Some(true) }
+        } else {
+            Intent::Change
+        };
         self.retry(&request.instance_id, || async {
             let given = match &request.password {
                 Some(password) => Some(self.sealed(&instance.id, password).await?),
@@ -48,7 +55,7 @@ impl Handler<ModifyEtcdAttribute> for Service {
             let (generation, secret) = given.map_or((None, None), |given| (Some(given.generation), given.secret));
             let change = |instance: &mut Instance| self.change(instance, &request, generation);
             let kind = TaskKind::ModifyAttribute;
-            let with = ChangeOptions { secret, ..ChangeOptions::default() };
+            let with = ChangeOptions { secret, intent: intent.clone(), ..ChangeOptions::default() };
             let is_written = self.try_converge(context, &request.instance_id, kind, change, with).await?;
             Ok(is_written.then_some(ModifyEtcdAttributeResponse {}))
         })

@@ -17,7 +17,7 @@ use cetcd_core::{
 use super::parameters;
 use crate::{
     Context, Handler, Service,
-    changes::converge::{ChangeOptions, Overtakes},
+    changes::{admission::Intent, converge::ChangeOptions},
     handlers::monitoring::selection::{self, Watch},
 };
 
@@ -62,7 +62,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
                     monitor = Some(chosen);
                     with.extra = extra;
                     // While one that was chosen does not come, another can be chosen.
-                    with.overtakes = Some(Overtakes::failing(kind, Fact::OvertakenByConfiguration));
+                    with.intent = Intent::Corrects(kind, Fact::OvertakenByConfiguration);
                 }
             }
             let alter = |instance: &mut Instance| {

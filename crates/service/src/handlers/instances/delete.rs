@@ -15,7 +15,13 @@ use cetcd_store::{
 };
 use jiff::Timestamp;
 
-use crate::{Context, Handler, Service, changes::commit::store_error};
+use crate::{
+    Context, Handler, Service,
+    changes::{
+        admission::{Intent, Rescue},
+        commit::store_error,
+    },
+};
 
 impl Handler<DeleteEtcdInstance> for Service {
     /// Does not wait for other tasks: it ends them in the transaction that accepts the deletion, so that two tasks
@@ -38,10 +44,10 @@ impl Handler<DeleteEtcdInstance> for Service {
             instance.spec.requests.deleting = true;
             crate::changes::ownership::require_owner(context, &current.value.spec, &instance.spec)?;
             instance.generation += 1;
-            let txn = Txn::new()
-                .when(Compare::mod_revision(records::instance_key(&instance.id), current.revision))
-                .then(records::put_instance(&instance));
-            let txn = self.fail_tasks(txn, &instance, Fact::OvertakenByDeletion, context.now).await?;
+            let gate = Box::pin(self.gate(context, &current, Intent::Rescue(Rescue::Delete))).await?;
+            let (_, txn) = self.admit(context, *gate, &instance.spec)?;
+            let txn = txn.then(records::put_instance(&instance));
+            let txn = self.fail_snapshot_tasks(txn, &instance, Fact::OvertakenByDeletion, context.now).await?;
             let task = Task::accepted(self.entropy.uuid(), TaskKind::DeleteInstance, &instance, context.now);
             let txn = txn.when(Compare::absent(records::task_key(&task))).then(records::put_task(&task));
             Ok(self.commit(txn).await?.then_some(DeleteEtcdInstanceResponse {}))
@@ -51,15 +57,17 @@ impl Handler<DeleteEtcdInstance> for Service {
 }
 
 impl Service {
-    /// The transaction that also ends the tasks of an instance that go on.
-    pub(crate) async fn fail_tasks(
+    /// Adds the end of the open tasks that do not change the instance, which admission leaves alone.
+    pub(crate) async fn fail_snapshot_tasks(
         &self,
         mut txn: Txn,
         instance: &Instance,
         why: Fact,
         now: Timestamp,
     ) -> Result<Txn, Error> {
-        for Record { value: mut task, revision } in self.tasks_under_way(instance).await? {
+        let open = self.tasks_under_way(instance).await?;
+        for Record { value: mut task, revision } in open.into_iter().filter(|task| !task.value.kind.changes_instance())
+        {
             task.fail(why.clone(), now);
             let key = records::task_key(&task);
             txn = txn.when(Compare::mod_revision(key, revision)).then(records::put_task(&task));

@@ -20,7 +20,7 @@ use ipnet::IpNet;
 
 use crate::{
     Context, Handler, Service,
-    changes::converge::{ChangeOptions, Overtakes},
+    changes::{admission::Intent, converge::ChangeOptions},
 };
 
 impl Handler<EnableEtcdInternet> for Service {
@@ -67,12 +67,12 @@ impl Handler<DisableEtcdInternet> for Service {
     ) -> Result<DisableEtcdInternetResponse, Error> {
         let id = &request.instance_id;
         self.retry(id, || async {
-            let overtakes = Overtakes::failing(TaskKind::EnableInternet, Fact::PublicAddressAbandoned);
+            let intent = Intent::Corrects(TaskKind::EnableInternet, Fact::PublicAddressAbandoned);
             let close = |instance: &mut cetcd_core::Instance| {
                 instance.spec.cluster.internet = None;
                 Ok(())
             };
-            let with = ChangeOptions { overtakes: Some(overtakes), ..ChangeOptions::default() };
+            let with = ChangeOptions { intent, ..ChangeOptions::default() };
             let is_written = self.try_converge(context, id, TaskKind::DisableInternet, close, with).await?;
             Ok(is_written.then_some(DisableEtcdInternetResponse {}))
         })

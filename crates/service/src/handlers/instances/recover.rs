@@ -7,15 +7,17 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, Status, Task,
+    next_step::awaits_password,
     reason::{Fact, Reason},
-    recovery::{QuorumLoss, QuorumState, Survivor},
+    recovery::{QuorumState, Survivor},
     task::TaskKind,
 };
-use cetcd_store::{Compare, Txn, records};
+use cetcd_store::{Compare, records};
 
 use super::operations::require_unpaused;
 use crate::{
     Context, Handler, Service,
+    changes::admission::{Intent, Rescue},
     handlers::lookup::{being_deleted, time},
 };
 
@@ -35,12 +37,16 @@ impl Handler<RecoverEtcdInstance> for Service {
             let _alone = self.queues.enter(&request.instance_id).await;
             let current = self.stored(context, &request.instance_id).await?;
             self.require_view(current.revision).await?;
-            let mut instance = current.value;
+            let gate = Box::pin(self.gate(context, &current, Intent::Rescue(Rescue::Recover))).await?;
+            let mut instance = gate.instance.clone();
             if instance.spec.requests.deleting {
                 return Err(being_deleted(&instance.id));
             }
             require_unpaused(&instance)?;
             let status = self.view.status(&instance.id);
+            if status.as_ref().is_some_and(|status| status.restore_under_way(&instance).is_some()) {
+                return Err(being_restored(&instance));
+            }
             let answer = shown(context, &instance, status.as_deref());
             let observed = status.as_ref().map_or(0, |status| status.observed_generation);
             if instance.spec.requests.recovery_asked > observed
@@ -51,12 +57,14 @@ impl Handler<RecoverEtcdInstance> for Service {
             if !answer.recoverable {
                 return Err(nothing_to_recover(&instance, status.as_deref()));
             }
+            if status.as_deref().is_some_and(awaits_password) {
+                return Err(login_rejected(&instance));
+            }
             instance.generation += 1;
             instance.spec.requests.recovery_asked = instance.generation;
-            let txn = Txn::new()
-                .when(Compare::mod_revision(records::instance_key(&instance.id), current.revision))
-                .then(records::put_instance(&instance));
-            let txn = self.fail_tasks(txn, &instance, Fact::OvertakenByRecovery, context.now).await?;
+            let (_, txn) = self.admit(context, *gate, &instance.spec)?;
+            let txn = txn.then(records::put_instance(&instance));
+            let txn = self.fail_snapshot_tasks(txn, &instance, Fact::OvertakenByRecovery, context.now).await?;
             let task = Task::accepted(self.entropy.uuid(), TaskKind::RecoverInstance, &instance, context.now);
             let txn = txn.when(Compare::absent(records::task_key(&task))).then(records::put_task(&task));
             Ok(self.commit(txn).await?.then_some(answer))
@@ -70,7 +78,7 @@ fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> Rec
     let reason = context.text(&story(status));
     let (recoverable, survivors, chosen): (_, &[Survivor], _) = match status.map(|status| &status.quorum) {
         None | Some(QuorumState::Held) => (false, &[], None),
-        Some(QuorumState::Lost(loss)) => (is_recoverable(loss), &loss.survivors, loss.choice()),
+        Some(QuorumState::Lost(loss)) => (loss.is_recoverable(), &loss.survivors, loss.choice()),
         Some(QuorumState::Recovering(recovery)) => (false, std::slice::from_ref(&recovery.from), Some(&recovery.from)),
     };
     let chosen = chosen.map(|survivor| survivor.ordinal);
@@ -90,9 +98,32 @@ fn story(status: Option<&Status>) -> Reason {
     story.unwrap_or_else(|| Fact::NothingToRecover.into())
 }
 
-/// Whether a member is left, and none of them knows of a leader: between two leaders no member serves for a moment.
-fn is_recoverable(loss: &QuorumLoss) -> bool {
-    loss.choice().is_some() && !loss.survivors.iter().any(|survivor| survivor.led)
+/// The members may hold data from both the snapshot and the old cluster, so none of them is a survivor.
+fn being_restored(instance: &Instance) -> Error {
+    let id = &instance.id;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` cannot be recovered by force, because a restore is replacing its data. If that restore cannot finish, restore another snapshot with `cetcd snapshot restore {id} NAME --replace`."
+        ),
+        format!(
+            "实例 `{id}` 的数据正被快照替换，无法强制恢复。若该恢复无法完成，请用 `cetcd snapshot restore {id} NAME --replace` 恢复其他快照。"
+        ),
+    )
+}
+
+/// Members that reject the login can look as if they had no quorum while they serve their clients.
+fn login_rejected(instance: &Instance) -> Error {
+    let id = &instance.id;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` cannot be recovered by force: its members reject cetcd's login as root, so they may still have quorum. Supply the password with `cetcd auth password {id}` first."
+        ),
+        format!(
+            "实例 `{id}` 无法强制恢复：成员拒绝了 cetcd 的 root 登录，它们可能仍满足法定人数。请先用 `cetcd auth password {id}` 提供密码。"
+        ),
+    )
 }
 
 fn nothing_to_recover(instance: &Instance, status: Option<&Status>) -> Error {

@@ -13,7 +13,8 @@ use cetcd_api::{
 use cetcd_core::{
     Instance,
     activity::Activity,
-    condition::{self, Condition, ConditionKind, Severity},
+    condition::{self, Condition, Severity},
+    next_step::{NextStep, Situation},
     plan::Rule,
     recovery::QuorumLoss,
 };
@@ -30,9 +31,12 @@ impl Handler<DescribeEtcdHealth> for Service {
     ) -> Result<DescribeEtcdHealthResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let conditions = self.monitor.all_conditions(&instance, context.now);
+        let step = self.next_step(&instance, context.now);
         Ok(DescribeEtcdHealthResponse {
             healthy: is_healthy(&conditions),
-            conditions: Some(conditions.iter().map(|condition| shown(context, &instance, condition)).collect()),
+            conditions: Some(
+                conditions.iter().map(|condition| shown(context, &instance, condition, step.as_ref())).collect(),
+            ),
             activity: self.view.status(&instance.id).and_then(|status| Some(doing(context, status.activity.as_ref()?))),
             stale_since: self.stale_since(&instance).map(time),
             data_lost: self.has_lost_its_data(&instance),
@@ -59,7 +63,7 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
                 severity: worst.map_or("", |worst| worst.severity().as_str()).to_owned(),
                 trouble: context.language.of(title),
                 reason: context.text(&cause),
-                next_command: worst.map(|worst| self.next_command(instance, worst.kind)).unwrap_or_default(),
+                next_command: worst.map(|worst| self.next_command(instance, worst, context.now)).unwrap_or_default(),
                 last_backup_at: backups.iter().filter(|one| one.is_good()).map(|one| one.taken_at()).max().map(time),
                 database_size: self.monitor.database_bytes(&instance.id),
                 stale_since: self.stale_since(instance).map(time),
@@ -94,12 +98,17 @@ impl Service {
                 .is_some_and(|status| status.quorum.loss().is_some_and(QuorumLoss::is_total))
     }
 
-    /// `cetcd recover` needs a survivor, so it is not suggested if there is none.
-    fn next_command(&self, instance: &Instance, kind: ConditionKind) -> String {
-        if kind == ConditionKind::Quorum && self.has_lost_its_data(instance) {
-            return format!("cetcd snapshot restore {} --latest --replace", instance.id);
-        }
-        kind.next_command(&instance.id)
+    /// Returns `None` if the status is out of date: a destructive command must not be suggested on old evidence.
+    fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
+        let status = self.view.status(&instance.id).filter(|_| self.stale_since(instance).is_none())?;
+        let (task, snapshots) = (self.changing_task(&instance.id), self.view.snapshots_of(&instance.id));
+        let has_snapshot = snapshots.iter().any(|one| one.is_restorable_with(&instance.spec.cluster.version));
+        Situation { instance, status: &status, task: task.as_deref(), has_snapshot, now }.next_step()
+    }
+
+    fn next_command(&self, instance: &Instance, worst: &Condition, now: Timestamp) -> String {
+        let step = self.next_step(instance, now).filter(|step| step.answers(worst.kind));
+        step.map_or_else(|| worst.kind.next_command(&instance.id), |step| step.command(&instance.id))
     }
 }
 
@@ -122,13 +131,16 @@ fn doing(context: &Context, activity: &Activity) -> EtcdActivity {
     }
 }
 
-fn shown(context: &Context, instance: &Instance, condition: &Condition) -> EtcdCondition {
-    let advice = context.language.of(condition.kind.advice());
+fn shown(context: &Context, instance: &Instance, condition: &Condition, step: Option<&NextStep>) -> EtcdCondition {
+    let advice = match step.filter(|step| step.answers(condition.kind)) {
+        Some(step) => context.language.of(step.advice(&instance.id)),
+        None => condition::for_instance(context.language.of(condition.kind.advice()), &instance.id),
+    };
     EtcdCondition {
         kind: condition.kind.as_str().to_owned(),
         holds: condition.holds,
         reason: context.text(&condition.reason),
         since: time(condition.since),
-        advice: if condition.holds { String::new() } else { condition::for_instance(advice, &instance.id) },
+        advice: if condition.holds { String::new() } else { advice },
     }
 }

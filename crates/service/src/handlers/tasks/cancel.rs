@@ -75,7 +75,12 @@ impl Service {
     }
 
     /// Sees that the Prometheus that is to watch the instance again goes on being there. Where it is gone, none does.
-    async fn watched_again(&self, context: &Context, current: &Instance, wanted: &mut Instance) -> ExtraWrites {
+    pub(crate) async fn watched_again(
+        &self,
+        context: &Context,
+        current: &Instance,
+        wanted: &mut Instance,
+    ) -> ExtraWrites {
         let former = wanted.spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.as_deref());
         let Some(id) = former.filter(|_| wanted.spec.cluster.monitor != current.spec.cluster.monitor) else {
             return ExtraWrites::default();

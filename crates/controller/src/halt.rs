@@ -1,0 +1,109 @@
+//! Fails the creation of an instance whose etcd version cannot be installed, and reopens it once it can.
+
+use cetcd_core::{
+    Status, Task,
+    plan::Inputs,
+    reason::{Fact, Reason},
+    status::{Halt, Lack},
+    task::TaskKind,
+};
+use cetcd_store::{
+    Compare,
+    records::{self, Record},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    Error, Result, World,
+    act::{Subject, settled},
+    reading::open_tasks,
+};
+
+/// An installation that may succeed later counts as failed after this many attempts that span at least [`PATIENCE`].
+const ATTEMPTS: u32 = 3;
+const PATIENCE: SignedDuration = SignedDuration::from_secs(20);
+
+/// Consecutive failures to install etcd.
+#[derive(Debug, Default)]
+pub(crate) struct FailedInstalls {
+    attempts: u32,
+    since: Option<Timestamp>,
+}
+
+impl FailedInstalls {
+    /// Notes the outcome of an installation. Returns its error if nobody should wait for it any longer.
+    pub fn note<'a>(&mut self, outcome: &'a Result<()>, now: Timestamp) -> Option<&'a Error> {
+        let Err(error @ Error::Runtime(cetcd_runtime::Error::Software { retryable, .. })) = outcome else {
+            *self = Self::default();
+            return None;
+        };
+        self.attempts = self.attempts.saturating_add(1);
+        let lasted = now.duration_since(*self.since.get_or_insert(now));
+        (!retryable || (self.attempts >= ATTEMPTS && lasted >= PATIENCE)).then_some(error)
+    }
+}
+
+/// Fails the task that creates the instance. An instance that has a cluster keeps its task, which can be cancelled.
+pub(crate) async fn fail_creation(world: &World, subject: &Subject<'_>, error: &Error) -> Result<()> {
+    let (instance, status) = (&subject.instance.value, &subject.status.value);
+    let is_new = instance.generation == 1 && status.cluster_id.is_none() && !status.may_have_formed;
+    if !is_new || status.halted(instance).is_some() {
+        return Ok(());
+    }
+    let (version, id) = (instance.spec.cluster.version.clone(), instance.id.to_string());
+    let reason = Reason::words(&error.to_string()).and(Fact::CreationAwaitsBinaries { version, id });
+    let mut txn = subject.unless_changed();
+    for Record { value: mut task, revision } in open_tasks(world.store.as_ref(), &instance.id).await? {
+        if task.kind.changes_instance() {
+            task.fail(reason.clone(), world.clock.now());
+            txn = txn.when(Compare::mod_revision(records::task_key(&task), revision)).then(records::put_task(&task));
+        }
+    }
+    let halt = Some(Halt { generation: instance.generation, lacks: Lack::Binaries, reason });
+    let txn = txn.then(records::put_status(&instance.id, &Status { halt, ..status.clone() }));
+    settled(world.store.txn(txn).await?.succeeded, "the status")
+}
+
+/// The halt that still applies after this observation.
+pub(crate) fn remaining<'a>(inputs: &Inputs<'a>) -> Option<&'a Halt> {
+    let has_binaries = inputs.observed.installed && inputs.observed.unobserved.is_none();
+    inputs.status.halted(inputs.instance).filter(|halt| halt.lacks == Lack::Data || !has_binaries)
+}
+
+/// A new task for a creation whose binaries have arrived. The failed one stays failed.
+pub(crate) fn reopened_creation(world: &World, inputs: &Inputs<'_>) -> Option<Task> {
+    let Inputs { instance, status, now, .. } = *inputs;
+    if status.halted(instance).is_none() || remaining(inputs).is_some() {
+        return None;
+    }
+    let is_restore = instance.spec.requests.restore.is_some();
+    let kind = if is_restore { TaskKind::RestoreRemoteSnapshot } else { TaskKind::CreateInstance };
+    Some(Task::accepted(world.entropy.uuid(), kind, instance, now))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn failed(retryable: bool) -> Result<()> {
+        Err(cetcd_runtime::Error::Software { reason: "no route to host".to_owned(), retryable }.into())
+    }
+
+    fn at(second: i64) -> Timestamp {
+        Timestamp::from_second(second).expect("a small number")
+    }
+
+    #[test]
+    fn permanent_error_fails_at_once() {
+        assert!(FailedInstalls::default().note(&failed(false), at(0)).is_some());
+    }
+
+    #[test]
+    fn temporary_error_needs_both_attempts_and_time() {
+        let gives_up = |seconds: &[i64]| {
+            let mut installs = FailedInstalls::default();
+            seconds.iter().filter(|second| installs.note(&failed(true), at(**second)).is_some()).count()
+        };
+        assert_eq!([gives_up(&[0, 1, 2, 19]), gives_up(&[0, 600]), gives_up(&[0, 1, 20])], [0, 0, 1]);
+    }
+}

@@ -1,0 +1,196 @@
+//! The command that gets an instance out of a state that cetcd cannot fix by itself. See `docs/design/next-steps.md`.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    Instance, InstanceId, Status, Task,
+    cancel::spec_without,
+    clock::is_over,
+    condition::{self, ConditionKind},
+    reason::Fact,
+    recovery::QuorumState,
+    status::Lack,
+};
+
+/// How long members that may have data are given to come back, before the status suggests giving up on them.
+const MEMBERS_MAY_RETURN: SignedDuration = SignedDuration::from_secs(60);
+
+/// What the owner should do next. The API accepts the request in the state that the step was computed for.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum NextStep {
+    /// Wait for the restore or the forced recovery that is running.
+    Wait,
+    /// Find out why members that may still have data are down.
+    ReadLogs,
+    /// Renew the prepaid period.
+    Renew,
+    /// End the pause.
+    Resume,
+    /// Supply the password of the etcd user root.
+    SupplyPassword,
+    /// Cancel a change that is failing.
+    Cancel {
+        /// The ID of its task.
+        task: String,
+    },
+    /// Force a new cluster from the best survivor.
+    Recover,
+    /// Restore the newest good snapshot in place.
+    Restore,
+    /// Turn off deletion protection, so that the instance can be deleted.
+    Unprotect,
+    /// Delete the instance.
+    Delete,
+}
+
+/// Everything that the next step depends on.
+#[derive(Debug, Clone, Copy)]
+pub struct Situation<'a> {
+    /// The desired state.
+    pub instance: &'a Instance,
+    /// The current status.
+    pub status: &'a Status,
+    /// The open task that changes the instance.
+    pub task: Option<&'a Task>,
+    /// Whether the instance has a snapshot that can be restored in place.
+    pub has_snapshot: bool,
+    /// The time.
+    pub now: Timestamp,
+}
+
+impl Situation<'_> {
+    /// Returns `None` if the instance needs nobody, or if the advice of its conditions says all.
+    pub fn next_step(&self) -> Option<NextStep> {
+        let spec = &self.instance.spec;
+        if spec.requests.deleting {
+            return None;
+        }
+        // Every request but a deletion is refused or has no effect while the instance is isolated or paused.
+        match self.remedy() {
+            Some(NextStep::Delete) if spec.meta.deletion_protection => Some(NextStep::Unprotect),
+            Some(NextStep::Delete) => Some(NextStep::Delete),
+            _ if self.status.isolated_since.is_some() => Some(NextStep::Renew),
+            _ if spec.meta.pause.is_some() => Some(NextStep::Resume),
+            remedy => remedy,
+        }
+    }
+
+    fn remedy(&self) -> Option<NextStep> {
+        let Self { instance, status, task, .. } = *self;
+        if let Some(halt) = status.halted(instance) {
+            return Some(if halt.lacks == Lack::Data { self.without_data() } else { NextStep::Delete });
+        }
+        // Before quorum: members that reject the login can look as if they were down.
+        if awaits_password(status) {
+            return Some(NextStep::SupplyPassword);
+        }
+        let is_restoring = status.restore_under_way(instance).is_some();
+        if status.quorum != QuorumState::Held && !is_restoring {
+            return self.without_quorum();
+        }
+        let can_be_cancelled = |task: &&Task| task.is_failing() && spec_without(task, instance, Some(status)).is_ok();
+        let cancel = task.filter(can_be_cancelled).map(|task| NextStep::Cancel { task: task.id.clone() });
+        cancel.or(is_restoring.then_some(NextStep::Wait))
+    }
+
+    fn without_quorum(&self) -> Option<NextStep> {
+        let Self { instance, status, now, .. } = *self;
+        let Some(loss) = status.quorum.loss() else {
+            let mut facts = status.activity.iter().flat_map(|activity| activity.reason.facts());
+            let is_hopeless = facts.any(|fact| matches!(fact, Fact::SurvivorLostItsData { .. }));
+            return Some(if is_hopeless { self.without_data() } else { NextStep::Wait });
+        };
+        if !loss.survivors.is_empty() {
+            let is_requested = instance.spec.requests.recovery_asked > status.observed_generation;
+            return loss.is_recoverable().then_some(if is_requested { NextStep::Wait } else { NextStep::Recover });
+        }
+        let is_unknown = status.conditions.iter().any(|condition| {
+            !condition.holds && matches!(condition.kind, ConditionKind::MembersObserved | ConditionKind::DataReadable)
+        });
+        let is_lost = loss.is_total() || (!is_unknown && is_over(loss.since, MEMBERS_MAY_RETURN, now));
+        Some(if is_lost { self.without_data() } else { NextStep::ReadLogs })
+    }
+
+    fn without_data(&self) -> NextStep {
+        if self.has_snapshot { NextStep::Restore } else { NextStep::Delete }
+    }
+}
+
+/// Whether the cluster rejects every root password that cetcd knows.
+pub fn awaits_password(status: &Status) -> bool {
+    let failing = status.conditions.iter().filter(|one| one.kind == ConditionKind::Reconciled && !one.holds);
+    failing.flat_map(|condition| condition.reason.facts()).any(|fact| *fact == Fact::AwaitsRootPassword)
+}
+
+impl NextStep {
+    /// Whether the step replaces the general advice of a failing condition. Causes such as a full disk keep their own.
+    pub fn answers(&self, kind: ConditionKind) -> bool {
+        let is_about_cluster = kind.is_about_serving() || kind == ConditionKind::Reconciled;
+        match self {
+            Self::SupplyPassword | Self::Restore | Self::Unprotect | Self::Delete => is_about_cluster,
+            Self::Wait | Self::ReadLogs | Self::Renew | Self::Resume | Self::Recover => kind == ConditionKind::Quorum,
+            Self::Cancel { .. } => kind == ConditionKind::Reconciled,
+        }
+    }
+
+    /// The command line.
+    pub fn command(&self, id: &InstanceId) -> String {
+        match self {
+            Self::Wait => format!("cetcd tasks {id}"),
+            Self::ReadLogs => format!("cetcd logs {id}"),
+            Self::Renew => format!("cetcd renew {id} --months 1"),
+            Self::Resume => format!("cetcd resume {id}"),
+            Self::SupplyPassword => format!("cetcd auth password {id}"),
+            Self::Cancel { task } => format!("cetcd cancel {task}"),
+            Self::Recover => format!("cetcd recover {id}"),
+            Self::Restore => format!("cetcd snapshot restore {id} --latest --replace"),
+            Self::Unprotect => format!("cetcd protect {id} --off"),
+            Self::Delete => format!("cetcd delete {id}"),
+        }
+    }
+
+    /// The command with its explanation, in English and in Chinese.
+    pub fn advice(&self, id: &InstanceId) -> [String; 2] {
+        let texts = match self {
+            Self::Recover => return ConditionKind::Quorum.advice().map(|text| condition::for_instance(text, id)),
+            Self::Wait => [
+                "A restore or a forced recovery is in progress. Follow it with COMMAND. If it keeps failing, fix the cause or restore another snapshot, which replaces it.",
+                "正在从快照恢复或强制恢复，可用 COMMAND 查看进度。若持续失败，请排除原因，或恢复其他快照以取代它。",
+            ],
+            Self::ReadLogs => [
+                "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. If they are lost for good, restore a snapshot.",
+                "所有成员都无法连接，但部分成员可能仍有数据。请用 COMMAND 查看原因。若它们已彻底丢失，请从快照恢复。",
+            ],
+            Self::Renew => [
+                "The prepaid period has expired, so changes are refused. Run COMMAND first.",
+                "预付费已到期，变更会被拒绝。请先执行 COMMAND。",
+            ],
+            Self::Resume => [
+                "The instance is paused, so it cannot be repaired or restored. Run COMMAND first.",
+                "实例已暂停托管，无法修复或恢复。请先执行 COMMAND。",
+            ],
+            Self::SupplyPassword => [
+                "Authentication is on, and cetcd does not know the password of the etcd user root. Supply it with COMMAND (ModifyEtcdAttribute with Password). This also works while a task is open.",
+                "认证已开启，但 cetcd 不知道 etcd 用户 root 的密码。请用 COMMAND（即 ModifyEtcdAttribute 的 Password）提供密码。任务进行期间也可以提供。",
+            ],
+            Self::Cancel { .. } => [
+                "The operation is retried automatically. If it keeps failing, fix the cause shown in the reason, or undo the change with COMMAND.",
+                "系统会自动重试。若持续失败，请根据所示原因处理，或用 COMMAND 撤销此变更。",
+            ],
+            Self::Restore => [
+                "No member can serve the instance's data. Run COMMAND to restore the newest good snapshot. Writes made after that snapshot are lost.",
+                "没有成员能够提供实例的数据。请执行 COMMAND 恢复最新的可用快照。该快照之后的写入将会丢失。",
+            ],
+            Self::Unprotect => [
+                "The instance cannot run and has no usable snapshot. If you cannot fix the cause, turn off deletion protection with COMMAND, then delete the instance.",
+                "实例无法运行，也没有可用的快照。若无法排除原因，请用 COMMAND 关闭删除保护，再删除实例。",
+            ],
+            Self::Delete => [
+                "The instance cannot run and has no usable snapshot. If you cannot fix the cause, delete it with COMMAND.",
+                "实例无法运行，也没有可用的快照。若无法排除原因，请用 COMMAND 删除实例。",
+            ],
+        };
+        let command = format!("`{}`", self.command(id));
+        texts.map(|text| text.replace("COMMAND", &command))
+    }
+}

@@ -1,0 +1,195 @@
+//! The rule for a request that meets an open task. See `docs/design/api.md#tasks`.
+//!
+//! The request is refused, unless it supplies what the task waits for, corrects it, or is a disaster recovery. Cancelling
+//! is addressed to the task itself and has its own handler.
+
+use cetcd_api::{Code, Error};
+use cetcd_core::{
+    Instance, Status, Task,
+    cancel::spec_without,
+    instance::Spec,
+    next_step::awaits_password,
+    reason::Fact,
+    task::{StepName, StepState, TaskKind},
+};
+use cetcd_store::{
+    Compare, Txn,
+    records::{self, Record},
+};
+
+use super::commit::store_error;
+use crate::{Context, Service, handlers::lookup::being_deleted};
+
+/// How a request relates to a task that may be open.
+#[derive(Debug, Clone, Default)]
+pub(crate) enum Intent {
+    /// An ordinary change.
+    #[default]
+    Change,
+    /// It carries root's password.
+    Password {
+        /// Whether authentication is known to be on already, so that `EnableAuth` only confirms it.
+        auth_is_on: bool,
+    },
+    /// It replaces a failing task of this kind, which ends with this reason.
+    Corrects(TaskKind, Fact),
+    /// A disaster recovery.
+    Rescue(Rescue),
+}
+
+/// The requests that end every open task.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Rescue {
+    Recover,
+    Restore,
+    Delete,
+}
+
+/// What becomes of an accepted request.
+pub(crate) enum Admission {
+    /// The open task continues with what the request supplies. There is no new task or generation.
+    Joins,
+    /// The request gets a task. Cancelling that task leads back to this desired state.
+    Starts(Box<Spec>),
+}
+
+/// The state that a request is admitted against, and the writes that its admission needs.
+pub(crate) struct Gate {
+    /// The instance that the request changes. For a rescue, a change that could block it is already withdrawn.
+    pub instance: Instance,
+    intent: Intent,
+    open: Option<Record<Task>>,
+    is_withdrawn: bool,
+    txn: Txn,
+}
+
+impl Service {
+    /// Reads the open task of `current`. A task is accepted in the transaction that changes its instance, so the
+    /// precondition on the instance ensures that none is missed. Callers box the future, which would otherwise enlarge
+    /// that of every handler.
+    pub(crate) async fn gate(
+        &self,
+        context: &Context,
+        current: &Record<Instance>,
+        intent: Intent,
+    ) -> Result<Box<Gate>, Error> {
+        let mut instance = current.value.clone();
+        let mut txn = Txn::new().when(Compare::mod_revision(records::instance_key(&instance.id), current.revision));
+        // An ordinary change never writes the open task, so the view is enough for it.
+        let tasks = if matches!(intent, Intent::Change) { Vec::new() } else { self.tasks_under_way(&instance).await? };
+        let open = tasks.into_iter().find(|task| task.value.kind.changes_instance());
+        let mut is_withdrawn = false;
+        if let (Intent::Rescue(rescue), Some(task)) = (&intent, &open)
+            && could_block(&task.value, *rescue)
+        {
+            let key = records::status_key(&instance.id);
+            let status = records::get::<Status>(self.store.as_ref(), &key).await;
+            let status = status.map_err(|error| store_error("read a status", &error))?;
+            if let Ok(spec) = spec_without(&task.value, &current.value, status.as_ref().map(|status| &status.value)) {
+                instance.spec = spec;
+                // A rescue never weakens authentication.
+                instance.spec.cluster.auth = current.value.spec.cluster.auth;
+                txn = txn.when(Compare::mod_revision(key, status.map_or(0, |status| status.revision)));
+                txn = self.watched_again(context, &current.value, &mut instance).await.join(txn);
+                is_withdrawn = true;
+            }
+        }
+        Ok(Box::new(Gate { instance, intent, open, is_withdrawn, txn }))
+    }
+
+    /// Decides whether the instance of `gate` may change to `wanted`. Returns the start of the request's transaction. The
+    /// view must have reached the instance's revision, unless the request is a rescue.
+    pub(crate) fn admit(&self, context: &Context, gate: Gate, wanted: &Spec) -> Result<(Admission, Txn), Error> {
+        let Gate { instance, intent, open, is_withdrawn, txn } = gate;
+        let is_rescue = matches!(intent, Intent::Rescue(_));
+        if is_rescue && instance.spec.requests.deleting {
+            return Err(being_deleted(&instance.id));
+        }
+        let Some(Record { value: mut task, revision }) = open else {
+            if !is_rescue {
+                self.require_unchanging(&instance)?;
+                self.require_not_halted(context, &instance)?;
+            }
+            return Ok((Admission::Starts(Box::new(instance.spec)), txn));
+        };
+        let key = records::task_key(&task);
+        let is_stuck = |kind| task.kind == kind && task.is_failing();
+        let why = match intent {
+            Intent::Rescue(_) if is_withdrawn => Fact::WithdrawnForRecovery,
+            Intent::Rescue(Rescue::Delete) => Fact::OvertakenByDeletion,
+            Intent::Rescue(Rescue::Recover) => Fact::OvertakenByRecovery,
+            Intent::Rescue(Rescue::Restore) if task.kind == TaskKind::RestoreRemoteSnapshot => {
+                Fact::OvertakenByAnotherRestore
+            }
+            Intent::Rescue(Rescue::Restore) => Fact::OvertakenByRestore,
+            Intent::Corrects(kind, why) if is_stuck(kind) => why,
+            // Cancelling a change of attributes reverts the password, so a password cannot join one.
+            Intent::Password { .. } if is_stuck(TaskKind::ModifyAttribute) => Fact::OvertakenByPassword,
+            Intent::Password { auth_is_on } if task.kind != TaskKind::ModifyAttribute => {
+                let is_awaited = self.view.status(&instance.id).is_some_and(|status| awaits_password(&status));
+                let joins = only_supplies_password(&instance.spec, wanted, auth_is_on || is_awaited);
+                return if joins { Ok((Admission::Joins, txn)) } else { Err(busy(&task)) };
+            }
+            Intent::Change | Intent::Password { .. } | Intent::Corrects(..) => return Err(busy(&task)),
+        };
+        // A state that could not be reached is nothing to go back to.
+        let before = task.before.take().filter(|_| !is_rescue).unwrap_or_else(|| Box::new(instance.spec));
+        task.fail(why, context.now);
+        let txn = txn.when(Compare::mod_revision(key, revision)).then(records::put_task(&task));
+        Ok((Admission::Starts(before), txn))
+    }
+
+    /// Refuses to change an instance that has no cluster to apply the change to.
+    fn require_not_halted(&self, context: &Context, instance: &Instance) -> Result<(), Error> {
+        let status = self.view.status(&instance.id);
+        let Some(halt) = status.as_ref().and_then(|status| status.halted(instance)) else { return Ok(()) };
+        let (id, reason) = (&instance.id, context.text(&halt.reason));
+        Err(Error::new(
+            Code::OperationDenied,
+            format!("The instance `{id}` cannot be changed, because it has no cluster: {reason}."),
+            format!("实例 `{id}` 没有可运行的集群，无法变更：{reason}。"),
+        ))
+    }
+}
+
+/// Whether the task's change might never converge. A restore or recovery that inherited it could neither finish nor be
+/// cancelled. Other changes need nothing from outside the cluster, and continue afterwards.
+fn could_block(task: &Task, rescue: Rescue) -> bool {
+    match task.kind {
+        _ if rescue == Rescue::Delete => false,
+        TaskKind::UpgradeInstance | TaskKind::ModifyConfiguration | TaskKind::EnableInternet => true,
+        // Its new members may have no addresses.
+        TaskKind::ResizeInstance | TaskKind::ModifyAttribute => {
+            task.steps.iter().any(|step| step.name == StepName::PrepareEnv && step.state == StepState::Failed)
+        }
+        TaskKind::RestoreRemoteSnapshot => rescue == Rescue::Recover,
+        TaskKind::CreateInstance
+        | TaskKind::DeleteInstance
+        | TaskKind::RecoverInstance
+        | TaskKind::CreateSnapshot
+        | TaskKind::RotateCredentials
+        | TaskKind::DisableInternet => false,
+    }
+}
+
+/// Whether `wanted` asks nothing of the cluster that is not so already, apart from root's password.
+fn only_supplies_password(current: &Spec, wanted: &Spec, auth_is_on: bool) -> bool {
+    let mut rest = wanted.clone();
+    rest.cluster.auth.password_generation = current.cluster.auth.password_generation;
+    if auth_is_on {
+        rest.cluster.auth.enabled = current.cluster.auth.enabled;
+    }
+    rest.is_same_but_for_meta(current)
+}
+
+/// The refusal of a request because of an open task.
+pub(crate) fn busy(task: &Task) -> Error {
+    let (id, kind, task) = (&task.instance, task.type_name(), &task.id);
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
+        ),
+        format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
+    )
+}
