@@ -76,6 +76,12 @@ pub enum Change {
     Renew,
     /// To automatic upgrades to new patch releases.
     AutoPatch,
+    /// To paused, or back.
+    Pause(bool),
+    /// A forced recovery.
+    Recover,
+    /// To protected from deletion, or back.
+    Protect(bool),
 }
 
 /// A connection to one control plane.
@@ -251,6 +257,24 @@ impl Client {
             }
             Change::Renew => {
                 self.send::<api::RenewEtcdInstance>(api::RenewEtcdInstanceRequest { instance_id, period: 1 }).await
+            }
+            Change::Pause(true) => {
+                self.send::<api::PauseEtcdInstance>(api::PauseEtcdInstanceRequest { instance_id, note: None }).await
+            }
+            Change::Pause(false) => {
+                self.send::<api::ResumeEtcdInstance>(api::ResumeEtcdInstanceRequest { instance_id }).await
+            }
+            Change::Recover => {
+                let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false) };
+                self.send::<api::RecoverEtcdInstance>(request).await
+            }
+            Change::Protect(true) => {
+                let request = api::EnableEtcdInstanceDeletionProtectionRequest { instance_id };
+                self.send::<api::EnableEtcdInstanceDeletionProtection>(request).await
+            }
+            Change::Protect(false) => {
+                let request = api::DisableEtcdInstanceDeletionProtectionRequest { instance_id };
+                self.send::<api::DisableEtcdInstanceDeletionProtection>(request).await
             }
             Change::AutoPatch => {
                 let auto_upgrade = Some(AutoUpgrade::Patch);

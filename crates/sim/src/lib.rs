@@ -26,6 +26,7 @@ mod by_hand;
 mod client;
 mod cluster;
 mod copies;
+pub mod dead_ends;
 mod fakes;
 mod fault;
 mod gate;

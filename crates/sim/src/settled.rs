@@ -7,7 +7,7 @@ use cetcd_core::{
     quorum::quorum,
     reason::Fact,
     slots::slots,
-    status::Phase,
+    status::{Lack, Phase},
     task::{TaskKind, TaskState},
     window::Window,
 };
@@ -29,12 +29,11 @@ impl Sim {
 }
 
 impl State {
-    /// Whether the instance was to begin with a snapshot that is gone.
+    /// Whether the instance depends on a snapshot that is gone: it is new, or an earlier restore had replaced its data.
     pub fn cannot_begin(&self, id: &InstanceId) -> bool {
-        let refused = |task: &Task| {
-            task.instance == *id && task.kind == TaskKind::RestoreRemoteSnapshot && task.state == TaskState::Failed
-        };
-        !self.is_latched(id) && !self.is_deleting(id) && self.audit.tasks.values().any(refused)
+        let records = self.audit.instances.get(id).zip(self.audit.status.get(id));
+        let halt = records.and_then(|(instance, status)| status.halted(instance));
+        halt.is_some_and(|halt| halt.lacks == Lack::Data)
     }
 
     /// How the instance is not as wanted.
@@ -135,7 +134,15 @@ impl State {
         let may_fail = |task: &Task| {
             let mut facts = task.steps.iter().flat_map(|step| step.failure.facts());
             let is_replaced = |fact: &Fact| {
-                matches!(fact, Fact::OvertakenByPassword | Fact::OvertakenByRestore | Fact::OvertakenByAnotherRestore)
+                matches!(
+                    fact,
+                    Fact::OvertakenByPassword
+                        | Fact::OvertakenByRestore
+                        | Fact::OvertakenByAnotherRestore
+                        | Fact::WithdrawnForRecovery
+                        | Fact::RestoreLeftNoData { .. }
+                        | Fact::CreationAwaitsBinaries { .. }
+                )
             };
             match task.kind {
                 TaskKind::UpgradeInstance | TaskKind::CreateSnapshot => true,

@@ -4,6 +4,7 @@
 mod by_hand;
 mod cancelled_password;
 mod clocks;
+mod dead_ends;
 mod executor_kit;
 mod one_broken_member;
 mod releases;

@@ -118,3 +118,43 @@ fn a_restore_whose_snapshot_was_deleted_before_is_abandoned_and_the_instance_goe
     assert!(why.contains("the snapshot s of etcd-kit00000 was deleted. No data was replaced"), "{why}");
     assert_eq!(life.status().cluster_id, cluster);
 }
+
+impl Life {
+    /// Runs a restore until its members hold the snapshot's data. Returns the revision that they start at, with the default bump.
+    fn restore_halfway(&mut self) -> i64 {
+        self.ask_to_restore();
+        loop {
+            if let Some(begun) = self.status().restore.under_way().filter(|begun| begun.cluster_id.is_some()) {
+                return begun.above + 1_000_000_000;
+            }
+            self.schedule.step();
+        }
+    }
+}
+
+#[test]
+fn second_restore_starts_above_the_one_it_replaces() {
+    let mut life = Life::begin();
+    let shown = life.restore_halfway();
+    life.schedule.crash();
+    life.ask_to_restore();
+    life.settle();
+    assert_eq!(life.outcome(), (TaskState::Done, String::new()));
+    assert!(life.status().revision > shown, "{} after {shown}", life.status().revision);
+}
+
+#[test]
+fn refused_second_restore_keeps_the_instance_closed() {
+    let mut life = Life::begin();
+    life.restore_halfway();
+    life.schedule.crash();
+    life.ask_to_restore();
+    life.ask_to_delete();
+    for _ in 0..2000 {
+        life.schedule.step();
+    }
+    let (state, why) = life.outcome();
+    assert_eq!((state, life.status().phase), (TaskState::Failed, cetcd_core::status::Phase::Abnormal));
+    assert!(why.contains("so the instance stays down"), "{why}");
+    assert_eq!(life.sim.violations(), [""; 0]);
+}

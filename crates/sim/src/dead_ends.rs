@@ -1,0 +1,271 @@
+//! No state is a dead end. Disasters strike at a random step of a task of any kind. The user then does only what the status
+//! suggests. The real handlers must accept each suggestion, and the instance must end up healthy or deleted.
+
+use std::collections::BTreeMap;
+
+use cetcd_api::Error;
+use cetcd_core::{
+    InstanceId, Task,
+    backup::Snapshot,
+    condition::ConditionKind,
+    instance::Security,
+    next_step::{NextStep, Situation},
+    operation::OperationKind,
+    status::Phase,
+};
+use futures::executor::block_on;
+
+use crate::{Change, Flaw, Schedule, Sim, Wanted, sim::State};
+
+/// The time between two looks at the status, in milliseconds.
+const LOOK_EVERY: i64 = 30_000;
+/// The instance must be healthy or deleted after this many looks.
+const MOST_LOOKS: u32 = 30;
+/// A bound for steps during which no time passes.
+const MOST_STEPS: u32 = 200_000;
+/// The number of the password that root is given with etcdctl.
+const BY_HAND: u64 = 1;
+const SNAPSHOT: &str = "known-good";
+
+/// Wrong advice, planted to show that the property catches it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Mistake {
+    /// The advice is that of the product.
+    None,
+    /// A forced recovery is suggested although no member survives. The handler refuses it.
+    RecoverWithoutSurvivor,
+    /// A paused instance suggests nothing. It never becomes healthy.
+    SilentAboutPause,
+}
+
+/// How often each suggestion was followed, by its name.
+#[derive(Debug, Default)]
+pub struct Counts(pub BTreeMap<&'static str, u64>);
+
+/// Runs the scenario of `seed`. The error names the seed, its events and the first violation.
+pub fn run(seed: u64, mistake: Mistake, counts: &mut Counts) -> Result<(), String> {
+    let mut scenario = Scenario::begin(seed).map_err(|violation| format!("dead-ends seed {seed}: {violation}"))?;
+    let outcome = scenario.go_wrong().and_then(|()| scenario.follow_advice(mistake, counts));
+    outcome.map_err(|violation| format!("dead-ends seed {seed}: {violation}; after {:?}", scenario.story))
+}
+
+#[derive(Debug, Clone, Copy)]
+enum Disaster {
+    LoseAllData,
+    LoseQuorum,
+    TurnAuthOn,
+    DeleteSnapshots,
+    Cancel,
+    Pause,
+    Protect,
+    Restore,
+    Recover,
+}
+
+struct Scenario {
+    sim: Sim,
+    schedule: Schedule,
+    wanted: Wanted,
+    /// The instance that the snapshot was taken from.
+    source: InstanceId,
+    /// The instance under test: the source, or a new one that is restored from it.
+    id: InstanceId,
+    story: Vec<String>,
+}
+
+impl Scenario {
+    /// A world with one running instance that has a snapshot.
+    fn begin(seed: u64) -> Result<Self, String> {
+        let sim = Sim::new(seed, Flaw::None, false);
+        let wanted = {
+            let mut state = sim.state();
+            let size = state.rng.pick(&[1, 3, 3, 5]).unwrap_or(3);
+            let security = Security { https: true, client_cert_auth: state.rng.chance(400) };
+            Wanted { id: None, size, old: false, security, password: false, backup_seconds: 3600 }
+        };
+        let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
+        let schedule = Schedule::new(&sim).keeping_backups();
+        let mut scenario = Self { sim, schedule, wanted, source: id.clone(), id, story: Vec::new() };
+        scenario.run_until(|scenario| scenario.schedule.has_converged())?;
+        block_on(scenario.sim.client().snapshot(&scenario.id, SNAPSHOT)).map_err(|error| error.to_string())?;
+        scenario.run_until(|scenario| scenario.schedule.has_converged())?;
+        Ok(scenario)
+    }
+
+    /// Starts a task and interrupts it. The handlers may refuse any of these requests.
+    fn go_wrong(&mut self) -> Result<(), String> {
+        use Disaster::{
+            Cancel, DeleteSnapshots, LoseAllData, LoseQuorum, Pause, Protect, Recover, Restore, TurnAuthOn,
+        };
+        self.start_task()?;
+        let disasters = self.sim.state().rng.between(1, 4);
+        for _ in 0..disasters {
+            let (steps, disaster) = {
+                let mut state = self.sim.state();
+                let most = state.rng.pick(&[1, 100, 400, 1500]).unwrap_or(1);
+                let all = [
+                    LoseAllData,
+                    LoseAllData,
+                    LoseQuorum,
+                    LoseQuorum,
+                    TurnAuthOn,
+                    TurnAuthOn,
+                    DeleteSnapshots,
+                    Cancel,
+                    Pause,
+                    Protect,
+                    Restore,
+                    Recover,
+                ];
+                (state.rng.below(most), state.rng.pick(&all).unwrap_or(LoseAllData))
+            };
+            for _ in 0..steps {
+                self.schedule.step();
+            }
+            self.story.push(format!("{steps} steps, {disaster:?}"));
+            self.strike(disaster);
+        }
+        Ok(())
+    }
+
+    fn start_task(&mut self) -> Result<(), String> {
+        let size = if self.wanted.size == 3 { 5 } else { 3 };
+        let changes = [
+            Some(Change::Resize(size)),
+            Some(Change::Resize(1)),
+            Some(Change::Upgrade),
+            Some(Change::Configure(2, size)),
+            Some(Change::Move(vec![1, 2])),
+            Some(Change::Auth { enabled: Some(true), password: Some(BY_HAND + 1) }),
+            Some(Change::Rotate(5)),
+            Some(Change::Internet(true)),
+            Some(Change::Operate(OperationKind::RestartMembers, None)),
+            Some(Change::Restore(SNAPSHOT.to_owned())),
+            None,
+        ];
+        let change = self.sim.state().rng.pick(&changes).flatten();
+        let Some(change) = change else {
+            self.story.push("a restore into a new instance".to_owned());
+            let client = self.sim.client();
+            let new = block_on(client.restore_to_new(&self.source, SNAPSHOT, &self.wanted));
+            self.id = new.map_err(|error| error.to_string())?;
+            return Ok(());
+        };
+        let outcome = self.ask(&change);
+        self.story.push(format!("{change:?} of {} members: {outcome:?}", self.wanted.size));
+        Ok(())
+    }
+
+    fn strike(&mut self, disaster: Disaster) {
+        let (sim, id) = (&self.sim, &self.id);
+        // Before the cluster ID is recorded, a founder without data cannot be told from one that never had any.
+        let members: Vec<u32> = {
+            let state = sim.state();
+            state.host.of(id).map(|(ordinal, _)| ordinal).filter(|_| state.is_latched(id)).collect()
+        };
+        let lose = |count: usize| members.iter().take(count).for_each(|ordinal| sim.lose_data(id, *ordinal));
+        let outcome = match disaster {
+            Disaster::LoseAllData => return lose(members.len()),
+            Disaster::LoseQuorum => return lose(members.len() / 2 + 1),
+            Disaster::TurnAuthOn => return sim.turn_auth_on(id, &format!("password-{BY_HAND}")),
+            Disaster::DeleteSnapshots => {
+                let delete = |name: &String| block_on(sim.client().delete_snapshot(&self.source, name));
+                sim.snapshots(&self.source).iter().try_for_each(delete)
+            }
+            Disaster::Cancel => block_on(sim.client().cancel(id)).map(drop),
+            Disaster::Pause => self.ask(&Change::Pause(true)),
+            Disaster::Protect => self.ask(&Change::Protect(true)),
+            Disaster::Restore => self.ask(&Change::Restore(SNAPSHOT.to_owned())),
+            Disaster::Recover => self.ask(&Change::Recover),
+        };
+        self.story.extend(outcome.err().map(|error| format!("refused: {error}")));
+    }
+
+    fn follow_advice(&mut self, mistake: Mistake, counts: &mut Counts) -> Result<(), String> {
+        for _ in 0..MOST_LOOKS {
+            let next_look = self.sim.state().now + LOOK_EVERY;
+            self.run_until(|scenario| scenario.sim.state().now >= next_look)?;
+            let suggested = self.sim.state().next_step(&self.id);
+            let step = match (suggested, mistake) {
+                (None, _) if self.sim.state().is_healthy_or_gone(&self.id) => return Ok(()),
+                (None, _) | (Some(NextStep::Resume), Mistake::SilentAboutPause) => continue,
+                (Some(NextStep::Restore), Mistake::RecoverWithoutSurvivor) => NextStep::Recover,
+                (Some(step), _) => step,
+            };
+            let command = step.command(&self.id);
+            let name = self.follow(&step).map_err(|error| format!("the suggested `{command}` is refused: {error}"))?;
+            *counts.0.entry(name).or_default() += 1;
+            self.story.push(command);
+        }
+        let state = self.sim.state();
+        let activity = state.audit.status.get(&self.id).map(|status| &status.activity);
+        Err(format!("the instance is neither healthy nor deleted: {activity:?}"))
+    }
+
+    /// Sends the request behind the command, and returns the name of the step.
+    fn follow(&self, step: &NextStep) -> Result<&'static str, Error> {
+        let password = Change::Auth { enabled: None, password: Some(BY_HAND) };
+        let (name, outcome) = match step {
+            NextStep::Wait | NextStep::ReadLogs => ("wait", Ok(())),
+            NextStep::Renew => ("renew", self.ask(&Change::Renew)),
+            NextStep::Resume => ("resume", self.ask(&Change::Pause(false))),
+            NextStep::SupplyPassword => ("password", self.ask(&password)),
+            NextStep::Cancel { .. } => ("cancel", block_on(self.sim.client().cancel(&self.id)).map(drop)),
+            NextStep::Recover => ("recover", self.ask(&Change::Recover)),
+            NextStep::Restore => {
+                let newest = self.sim.state().newest_restorable(&self.id).map(|snapshot| snapshot.name.clone());
+                ("restore", self.ask(&Change::Restore(newest.unwrap_or_default())))
+            }
+            NextStep::Unprotect => ("unprotect", self.ask(&Change::Protect(false))),
+            NextStep::Delete => ("delete", block_on(self.sim.client().delete(&self.id))),
+        };
+        outcome.map(|()| name)
+    }
+
+    /// The controller stands still meanwhile, so the handler meets the state that the suggestion was computed for.
+    fn ask(&self, change: &Change) -> Result<(), Error> {
+        block_on(self.sim.client().change(&self.id, change)).map(drop)
+    }
+
+    fn run_until(&mut self, is_done: impl Fn(&Self) -> bool) -> Result<(), String> {
+        for _ in 0..MOST_STEPS {
+            self.schedule.step();
+            if let Some(violation) = self.sim.violations().into_iter().next() {
+                return Err(violation);
+            }
+            if is_done(self) {
+                return Ok(());
+            }
+        }
+        Err(format!("the control plane never rests: {:?}", self.schedule.goes_on()))
+    }
+}
+
+impl State {
+    fn open_task(&self, id: &InstanceId) -> Option<&Task> {
+        self.audit.tasks.values().find(|task| task.instance == *id && task.is_open() && task.kind.changes_instance())
+    }
+
+    fn newest_restorable(&self, id: &InstanceId) -> Option<&Snapshot> {
+        let version = &self.audit.instances.get(id)?.spec.cluster.version;
+        let usable = self.audit.snapshots.values().filter(|one| one.instance == *id && one.is_restorable_with(version));
+        usable.max_by_key(|snapshot| snapshot.taken_at())
+    }
+
+    fn next_step(&self, id: &InstanceId) -> Option<NextStep> {
+        let (instance, status) = (self.audit.instances.get(id)?, self.audit.status.get(id)?);
+        let has_snapshot = self.newest_restorable(id).is_some();
+        Situation { instance, status, task: self.open_task(id), has_snapshot, now: self.clock() }.next_step()
+    }
+
+    fn is_healthy_or_gone(&self, id: &InstanceId) -> bool {
+        let Some(instance) = self.audit.instances.get(id) else { return true };
+        let Some(status) = self.audit.status.get(id) else { return false };
+        let serving = status.members.iter().filter(|member| self.host.serves(id, member.ordinal, self.now).is_some());
+        status.phase == Phase::Running
+            && status.observed_generation == instance.generation
+            && status.conditions.iter().all(|condition| condition.holds || condition.kind != ConditionKind::Reconciled)
+            && serving.count() == usize::from(instance.spec.cluster.size)
+            && self.open_task(id).is_none()
+    }
+}

@@ -1,0 +1,32 @@
+//! The commands that the status suggests, sent to the real handlers.
+
+use cetcd_sim::dead_ends::{self, Counts, Mistake};
+
+const SEEDS: u64 = 120;
+
+fn first_violation(mistake: Mistake) -> String {
+    (0..SEEDS).find_map(|seed| dead_ends::run(seed, mistake, &mut Counts::default()).err()).unwrap()
+}
+
+#[test]
+fn suggested_commands_lead_to_a_healthy_or_deleted_instance() {
+    let mut counts = Counts::default();
+    for seed in 0..SEEDS {
+        dead_ends::run(seed, Mistake::None, &mut counts).unwrap();
+    }
+    for step in ["resume", "password", "recover", "restore", "delete"] {
+        assert!(counts.0.contains_key(step), "{step} was never suggested: {counts:?}");
+    }
+}
+
+#[test]
+fn suggestion_that_the_handler_refuses_is_caught() {
+    let violation = first_violation(Mistake::RecoverWithoutSurvivor);
+    assert!(violation.contains("the suggested `cetcd recover"), "{violation}");
+}
+
+#[test]
+fn state_without_a_suggestion_is_caught() {
+    let violation = first_violation(Mistake::SilentAboutPause);
+    assert!(violation.contains("neither healthy nor deleted"), "{violation}");
+}
