@@ -26,6 +26,7 @@ pub mod liveness;
 pub mod member;
 pub mod membership;
 pub mod network;
+pub mod next_step;
 pub mod observed;
 pub mod operation;
 pub mod owner;
