@@ -27,7 +27,7 @@ impl Failure {
                 }
             }
             Err(error) if !error.is_race() && !error.is_too_early() => {
-                let is_login_rejected = matches!(error, Error::Etcd(cetcd_etcd::Error::NotRoot { .. }));
+                let is_login_rejected = matches!(error, Error::Etcd(cetcd_cluster::Error::NotRoot { .. }));
                 *self = Self { reason: Some(error.to_string()), unanswered: 0, is_login_rejected };
             }
             _ => self.clear(),
