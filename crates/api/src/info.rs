@@ -5,10 +5,8 @@
 
 use std::fmt;
 
-use serde::{Serialize, de::DeserializeOwned};
-
 use crate::format::Format;
-use crate::{Class, Code, Product, Target};
+use crate::{Class, Code, Product, Record, Target};
 
 /// How many elements a list may have where its declaration says nothing else.
 pub const DEFAULT_MAX_ITEMS: usize = 100;
@@ -134,6 +132,8 @@ pub struct FieldInfo {
     pub doc: &'static str,
     /// The allowed strings; empty where any is.
     pub values: &'static [&'static str],
+    /// Whether the Rust type is an enum, which cannot represent a value that is not in `values`.
+    pub is_enum: bool,
     /// Accepted spellings of a value and the allowed string that each stands for.
     pub value_aliases: &'static [(&'static str, &'static str)],
     /// The allowed integers; empty where the range alone decides.
@@ -174,6 +174,7 @@ impl FieldInfo {
             nullable: T::OPTIONAL && !matches!(usage, Usage::In),
             doc: doc.trim_ascii(),
             values: T::VALUES,
+            is_enum: !T::VALUES.is_empty(),
             value_aliases: T::VALUE_ALIASES,
             one_of: &[],
             min: None,
@@ -390,9 +391,9 @@ pub trait Action: Send + Sync + 'static {
     /// Its table.
     const INFO: &'static ActionInfo;
     /// What the caller sends.
-    type Request: Serialize + DeserializeOwned + fmt::Debug + Clone + PartialEq + Default + Send + Sync + 'static;
+    type Request: Record + Send + Sync + 'static;
     /// What the caller gets, without `RequestId`.
-    type Response: Serialize + DeserializeOwned + fmt::Debug + Clone + PartialEq + Default + Send + Sync + 'static;
+    type Response: Record + Send + Sync + 'static;
 }
 
 /// `skip_serializing_if` for requests: what is left out is not written.

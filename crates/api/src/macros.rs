@@ -16,6 +16,8 @@ macro_rules! record {
     ) => {
         $(#[doc = $doc])+
         #[derive(Clone, PartialEq, Default, ::serde::Serialize, ::serde::Deserialize)]
+        // An older server omits newer fields. `decode` checks a request's required fields against the table.
+        #[serde(default)]
         pub struct $name {
             $(
                 $(#[doc = $field_doc])+
@@ -34,6 +36,21 @@ macro_rules! record {
                 $($more,)*
             ];
         }
+
+        const _: () = {
+            #[doc(hidden)]
+            pub struct Fields {
+                $(pub $field: $crate::Field<$name, $type>,)*
+            }
+
+            impl $crate::Record for $name {
+                type Fields = Fields;
+                const FIELD: Fields = Fields {
+                    $($field: $crate::Field { name: $wire, get: |record| &record.$field },)*
+                };
+                const TABLE: &'static [$crate::FieldInfo] = Self::FIELDS;
+            }
+        };
 
         impl ::std::fmt::Debug for $name {
             fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
@@ -108,6 +125,8 @@ macro_rules! action {
             #[doc = concat!("The response of [`", stringify!($name), "`], without `RequestId`.")]
             $response, Out, skip "crate::info::never", then [$crate::info::REQUEST_ID] $response_body
         }
+
+        impl $crate::RequestOf<$name> for $request {}
 
         impl $crate::Action for $name {
             const INFO: &'static $crate::ActionInfo = &$crate::ActionInfo {
