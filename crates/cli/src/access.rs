@@ -6,16 +6,13 @@ mod role;
 mod user;
 
 use anyhow::Result;
+use cetcd_api::actions::{GetUserRequest, TestUserAccessRequest};
 use clap::Subcommand;
-use serde_json::{Value, json};
 
 use super::{
     client::Client,
-    output::{Format, print_data, say, text},
+    output::{Format, print_data, say},
 };
-
-/// The most entries that one answer has.
-const PAGE: u64 = 200;
 
 /// Who may do what.
 #[derive(Debug, Subcommand)]
@@ -66,36 +63,21 @@ pub fn run(client: &Client, command: &Access, format: Format) -> Result<()> {
 }
 
 fn ask(client: &Client, test: &Test, format: Format) -> Result<()> {
-    let parameters = json!({
-        "TargetUin": uin(client, &test.user)?,
-        "ActionName": test.action,
-        "ResourceId": test.resource,
-        "SourceIp": test.from,
-    });
-    let answer = client.call("TestUserAccess", &parameters)?;
+    let answer = client.call(&TestUserAccessRequest {
+        target_uin: uin(client, &test.user)?,
+        action_name: test.action.clone(),
+        resource_id: test.resource.clone(),
+        resource_region: None,
+        source_ip: test.from.clone(),
+    })?;
     if format != Format::Table {
-        return print_data(format, &answer);
+        return print_data(format, answer.json());
     }
-    let allowed = if answer["Allowed"] == true { "allowed" } else { "denied" };
-    say!("{allowed}: {} ({})", text(&answer["Reason"]), text(&answer["Resource"]))
+    let allowed = if answer.allowed { "allowed" } else { "denied" };
+    say!("{allowed}: {} ({})", answer.reason, answer.resource)
 }
 
 /// The number of the user with this name.
-fn uin(client: &Client, name: &str) -> Result<Value> {
-    Ok(client.call("GetUser", &json!({ "Name": name }))?["Uin"].take())
-}
-
-/// All that an action lists in this field of its answers, from every page.
-fn listed(client: &Client, action: &str, field: &str) -> Result<Vec<Value>> {
-    let mut all = Vec::new();
-    for page in 1.. {
-        let mut answer = client.call(action, &json!({ "Page": page, "Rp": PAGE }))?;
-        let Value::Array(list) = answer[field].take() else { break };
-        let is_last = (list.len() as u64) < PAGE;
-        all.extend(list);
-        if is_last {
-            break;
-        }
-    }
-    Ok(all)
+fn uin(client: &Client, name: &str) -> Result<u64> {
+    Ok(client.call(&GetUserRequest { name: name.into() })?.uin)
 }

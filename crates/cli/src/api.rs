@@ -78,9 +78,9 @@ fn call(global: &Global, action: &str, json: &str) -> Result<()> {
         json.to_owned()
     };
     let parameters: Value = serde_json::from_str(&text).context("the parameters are not valid JSON")?;
-    if !parameters.is_object() {
+    let Value::Object(parameters) = parameters else {
         bail!("the parameters must be a JSON object, for example '{{\"InstanceId\":\"etcd-abcd1234\"}}'");
-    }
-    let answer = Client::open(global)?.call(action, &parameters)?;
+    };
+    let answer = Client::open(global)?.call_raw(action, parameters)?;
     print_data(if global.output == Format::Yaml { Format::Yaml } else { Format::Json }, &answer)
 }

@@ -6,14 +6,20 @@ use std::{io, path::PathBuf, process::ExitCode, time::Duration};
 
 use anyhow::{Context, Result, bail, ensure};
 use cetcd_api::{
-    Action, Input,
-    actions::{CreateEtcdInstance, ModifyEtcdSettings},
+    Action, Input, Record,
+    actions::{
+        CreateEtcdInstance, DescribeEtcdChargeRequest, DescribeEtcdConfigurationRequest,
+        DescribeEtcdConfigurationResponse, DisableEtcdInstanceDeletionProtection, EnableEtcdInstanceDeletionProtection,
+        ModifyEtcdAttribute, ModifyEtcdConfiguration, ModifyEtcdSettings, ResizeEtcdInstance, UpgradeEtcdInstance,
+    },
     decode,
+    structures::Etcd,
 };
+use cetcd_client::{Document, Reply};
 use serde::Deserialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value, json};
 
-use self::plan::{AT_CREATION, Difference, Plan, compare, split};
+use self::plan::{AT_CREATION, Difference, NAME, Plan, Update, VERSION, at, compare, split};
 use super::{
     Exit,
     change::{Wait, change},
@@ -38,7 +44,7 @@ pub struct Apply {
 struct Checked {
     document: Value,
     /// The parameters of its creation, where there is no such instance.
-    creation: Option<Value>,
+    creation: Option<Document<CreateEtcdInstance>>,
     plan: Plan,
 }
 
@@ -52,23 +58,44 @@ pub fn diff(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode> 
 pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<()> {
     for Checked { document, creation, mut plan } in checked(client, apply, format)? {
         if let Some(creation) = creation {
-            let id = text(&client.call("CreateEtcdInstance", &creation)?["InstanceId"]);
+            let id = client.call(&creation)?.instance_id.clone();
             create::watch(client, &id, Duration::from_secs(apply.timeout))?;
-            plan = compare(&split(&document).1, &in_force(client, &client.instance(&id)?)?)?;
+            plan = compare(&split(&document).1.into(), &in_force(client, &client.instance(&id)?)?)?;
         }
-        for (action, parameters) in &plan.requests {
-            change(client, action, &text(&parameters["InstanceId"]), parameters, &Wait::at_most(apply.timeout))?;
+        for (update, parameters) in &plan.requests {
+            send(client, *update, parameters, Some(&Wait::at_most(apply.timeout)))?;
         }
     }
     Ok(())
 }
 
+/// Makes a change and waits. Without `wait`, only checks the change.
+fn send(client: &Client, update: Update, parameters: &Map<String, Value>, wait: Option<&Wait>) -> Result<()> {
+    fn typed<A: Action>(client: &Client, parameters: &Map<String, Value>, wait: Option<&Wait>) -> Result<()> {
+        let request = Document::<A>::new(parameters.clone());
+        match wait {
+            Some(wait) => change(client, &text(&parameters[names::INSTANCE_ID]), &request, wait),
+            None => client.check(&request),
+        }
+    }
+    let send = match update {
+        Update::Attribute => typed::<ModifyEtcdAttribute>,
+        Update::Configuration => typed::<ModifyEtcdConfiguration>,
+        Update::Protect => typed::<EnableEtcdInstanceDeletionProtection>,
+        Update::Resize => typed::<ResizeEtcdInstance>,
+        Update::Settings => typed::<ModifyEtcdSettings>,
+        Update::Unprotect => typed::<DisableEtcdInstanceDeletionProtection>,
+        Update::Upgrade => typed::<UpgradeEtcdInstance>,
+    };
+    send(client, parameters, wait)
+}
+
 fn checked(client: &Client, apply: &Apply, format: Format) -> Result<Vec<Checked>> {
     let documents = read(apply).with_context(|| format!("cannot use {}", apply.file.display()))?;
-    let instances = names::instances(client, &json!({}))?;
+    let instances = names::instances(client)?;
     let (mut all, mut data, mut rows) = (Vec::new(), Vec::new(), Vec::new());
     for document in documents {
-        let name = text(&document["Name"]);
+        let name = text(&document[NAME]);
         let one =
             check(client, document, &instances).with_context(|| format!("nothing was changed: cannot apply {name}"))?;
         let differences = &one.plan.differences;
@@ -96,11 +123,11 @@ fn read(apply: &Apply) -> Result<Vec<Value>> {
         if document.is_null() {
             continue;
         }
-        ensure!(document["Name"].is_string(), "document {} has no `Name`", all.len() + 1);
+        ensure!(document[NAME].is_string(), "document {} has no `Name`", all.len() + 1);
         ensure!(
-            all.iter().all(|other| other["Name"] != document["Name"]),
+            all.iter().all(|other| other[NAME] != document[NAME]),
             "two documents have the same Name, {}",
-            document["Name"]
+            document[NAME]
         );
         all.push(document);
     }
@@ -108,17 +135,18 @@ fn read(apply: &Apply) -> Result<Vec<Value>> {
     Ok(all)
 }
 
-fn check(client: &Client, document: Value, instances: &[Value]) -> Result<Checked> {
-    let (creation, mut settings) = split(&document);
-    let creation = create::completed(client, creation)?;
+fn check(client: &Client, document: Value, instances: &[Reply<Etcd>]) -> Result<Checked> {
+    let (creation, settings) = split(&document);
+    let creation = create::completed(client, Document::new(creation))?;
     // A misspelt field is an error, also where nothing would be sent.
-    settings["InstanceId"] = json!("etcd-abcd1234");
-    decodes::<ModifyEtcdSettings>(&settings)?;
-    decodes::<CreateEtcdInstance>(&creation)?;
-    match instances.iter().filter(|instance| instance["Name"] == document["Name"]).collect::<Vec<_>>()[..] {
+    let mut settings = Document::<ModifyEtcdSettings>::new(settings);
+    settings.set(|f| f.instance_id, "etcd-abcd1234");
+    decodes(&settings)?;
+    decodes(&creation)?;
+    match instances.iter().filter(|instance| document[NAME] == instance.name).collect::<Vec<_>>()[..] {
         [] => {
-            client.check("CreateEtcdInstance", &creation)?;
-            let new = Difference { field: "Name".to_owned(), from: Value::Null, to: document["Name"].clone() };
+            client.check(&creation)?;
+            let new = Difference { field: NAME.to_owned(), from: Value::Null, to: document[NAME].clone() };
             Ok(Checked {
                 document,
                 creation: Some(creation),
@@ -126,33 +154,42 @@ fn check(client: &Client, document: Value, instances: &[Value]) -> Result<Checke
             })
         }
         [instance] => {
-            let (id, in_force) = (text(&instance["InstanceId"]), in_force(client, instance)?);
+            let (id, in_force) = (&instance.instance_id, in_force(client, instance)?);
             ensure!(
-                in_force["Applied"] == true,
+                in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,
                 "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
             );
-            for (path, command) in AT_CREATION.iter().filter(|(path, _)| document.pointer(path).is_some()) {
-                inform!("{id}: {} applies only when an instance is created. Change it with `{command}`.", &path[1..]);
+            for (path, command) in AT_CREATION.iter().filter(|(path, _)| at(&document, path).is_some()) {
+                inform!(
+                    "{id}: {} applies only when an instance is created. Change it with `{command}`.",
+                    path.join("/")
+                );
             }
             let plan = compare(&document, &in_force)?;
-            plan.requests.iter().try_for_each(|(action, parameters)| client.check(action, parameters))?;
+            plan.requests.iter().try_for_each(|(update, parameters)| send(client, *update, parameters, None))?;
             Ok(Checked { document, creation: None, plan })
         }
         _ => bail!("several instances have that name. Rename one with `cetcd modify ID --name NAME`"),
     }
 }
 
-fn decodes<A: Action>(parameters: &Value) -> Result<()> {
+fn decodes<A: Action>(parameters: &Document<A>) -> Result<()> {
     decode::<A>(Input::Json(&serde_json::to_vec(parameters)?))?;
     Ok(())
 }
 
 /// All that is compared, in one object.
-fn in_force(client: &Client, instance: &Value) -> Result<Value> {
-    let about = json!({ "InstanceId": instance["InstanceId"] });
-    let (configuration, charge) =
-        (client.call("DescribeEtcdConfiguration", &about)?, client.call("DescribeEtcdCharge", &about)?);
-    let version = json!({ "EtcdVersion": instance["Version"] });
-    let parts = [instance, &configuration, &configuration["SecuritySettings"], &charge, &version];
+fn in_force(client: &Client, instance: &Reply<Etcd>) -> Result<Value> {
+    let id = &instance.instance_id;
+    let configuration = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
+    let charge = client.call(&DescribeEtcdChargeRequest { instance_id: id.into() })?;
+    let version = json!({ VERSION: instance.version });
+    let parts = [
+        instance.json(),
+        configuration.json(),
+        configuration.json_of(|f| f.security_settings),
+        charge.json(),
+        &version,
+    ];
     Ok(parts.into_iter().filter_map(Value::as_object).flat_map(Clone::clone).collect())
 }

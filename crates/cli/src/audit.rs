@@ -3,14 +3,15 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
+use cetcd_api::actions::DescribeEtcdAuditLogRequest;
 use cetcd_service::{AuditOptions, audit};
 use clap::Subcommand;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
     Global,
     client::Client,
-    output::{Format, inform, print, print_data, say, text},
+    output::{Format, cells, inform, print_data, print_items, say},
 };
 use cetcd_server::serve::AUDIT_FILE;
 
@@ -37,23 +38,22 @@ pub enum Audit {
 pub fn run(global: &Global, command: &Audit) -> Result<ExitCode> {
     match command {
         Audit::List { instance, user, limit } => {
-            list(
-                &Client::open(global)?,
-                &json!({ "InstanceId": instance, "User": user, "Limit": limit }),
-                global.output,
-            )?;
+            let request = DescribeEtcdAuditLogRequest {
+                instance_id: instance.clone(),
+                user: user.clone(),
+                before: None,
+                limit: Some((*limit).into()),
+            };
+            list(&Client::open(global)?, &request, global.output)?;
             Ok(ExitCode::SUCCESS)
         }
         Audit::Verify => verify(global),
     }
 }
 
-fn list(client: &Client, wanted: &Value, format: Format) -> Result<()> {
-    let answer = client.call("DescribeEtcdAuditLog", wanted)?;
-    let rows = answer["Records"].as_array().into_iter().flatten();
-    let fields = ["Time", "User", "SourceIp", "Action", "Outcome"];
-    let rows = rows.map(|record| fields.map(|field| text(&record[field])).to_vec()).collect();
-    print(format, &answer["Records"], &["time", "user", "from", "action", "outcome"], rows)
+fn list(client: &Client, request: &DescribeEtcdAuditLogRequest, format: Format) -> Result<()> {
+    let (answer, headings) = (client.call(request)?, ["time", "user", "from", "action", "outcome"]);
+    print_items(format, &answer, |f| f.records, headings, |one| cells!(one; time, user, source_ip, action, outcome))
 }
 
 fn verify(global: &Global) -> Result<ExitCode> {

@@ -5,10 +5,10 @@ mod users;
 use std::io::IsTerminal;
 
 use anyhow::{Context, Result, bail};
+use cetcd_api::actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest};
 use clap::Subcommand;
 use console::Term;
 use secrecy::{ExposeSecret, SecretString};
-use serde_json::{Map, Value, json};
 
 use super::{
     change::{Wait, change},
@@ -65,14 +65,12 @@ pub struct Source {
 
 /// Changes it and waits.
 pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
-    let mut parameters = Map::new();
     let (id, wait, password) = match auth {
         Auth::Enable { id, password, wait } => {
-            parameters.insert("EnableAuth".to_owned(), true.into());
             (id, wait, read(password, "Password for root (leave empty to use the previous one): ")?)
         }
         Auth::Disable { id, wait } => {
-            return change(client, "DisableEtcdAuth", id, &json!({ "InstanceId": id }), wait);
+            return change(client, id, &DisableEtcdAuthRequest { instance_id: id.into() }, wait);
         }
         Auth::Password { id, password, wait } => {
             let password = read(password, "New password for root: ")?;
@@ -82,12 +80,15 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
         Auth::User(command) => return users::run(client, command, format),
         Auth::Role(command) => return users::run_roles(client, command, format),
     };
-    parameters.insert("InstanceId".to_owned(), id.as_str().into());
-    if let Some(password) = password {
-        parameters.insert("Password".to_owned(), password.expose_secret().into());
-    }
-    change(client, "ModifyEtcdAttribute", id, &Value::Object(parameters), wait)?;
-    if matches!(auth, Auth::Enable { .. }) {
+    let enables = matches!(auth, Auth::Enable { .. });
+    let request = ModifyEtcdAttributeRequest {
+        instance_id: id.into(),
+        enable_auth: enables.then_some(true),
+        password: password.map(|password| password.expose_secret().to_owned()),
+        ..Default::default()
+    };
+    change(client, id, &request, wait)?;
+    if enables {
         inform!(
             "Clients of etcd's JSON gateway, such as Patroni, now need a certificate without a user name. Issue one \
              with `cetcd credentials issue {id}`."

@@ -3,14 +3,23 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use cetcd_api::{
+    Action, RequestOf,
+    actions::{
+        DescribeEtcdTaskStepsRequest, DescribeEtcdTasksRequest, RenewEtcdInstanceRequest, ResizeEtcdInstanceRequest,
+        UpgradeEtcdInstanceRequest,
+    },
+    structures::{Etcd, EtcdTaskInfo},
+};
+use cetcd_client::Reply;
 use cetcd_core::{EtcdVersion, upgrade::check};
 use indicatif::ProgressBar;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::{
-    client::Client,
+    client::{Client, filter},
     create::offered_versions,
-    output::{Format, inform, say, set_outcome, text},
+    output::{Format, inform, say, set_outcome},
     titles,
 };
 
@@ -60,8 +69,8 @@ const POLL_EVERY: Duration = Duration::from_millis(200);
 
 /// Resizes and waits.
 pub fn resize(client: &Client, resize: &Resize) -> Result<()> {
-    let parameters = json!({ "InstanceId": resize.id, "Size": resize.size });
-    change(client, "ResizeEtcdInstance", &resize.id, &parameters, &resize.wait)
+    let request = ResizeEtcdInstanceRequest { instance_id: resize.id.clone(), size: resize.size };
+    change(client, &resize.id, &request, &resize.wait)
 }
 
 /// Upgrades and waits.
@@ -71,13 +80,13 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
         None => successor(client, &upgrade.id)?,
     };
     let Some(version) = version else { return Ok(()) };
-    let parameters = json!({ "InstanceId": upgrade.id, "EtcdVersion": version });
-    change(client, "UpgradeEtcdInstance", &upgrade.id, &parameters, &upgrade.wait)
+    let request = UpgradeEtcdInstanceRequest { instance_id: upgrade.id.clone(), etcd_version: version };
+    change(client, &upgrade.id, &request, &upgrade.wait)
 }
 
 /// The newest installed version that the instance can go to; where there is none, that is said.
 fn successor(client: &Client, id: &str) -> Result<Option<String>> {
-    let present: EtcdVersion = text(&client.instance(id)?["Version"]).parse().map_err(anyhow::Error::msg)?;
+    let present: EtcdVersion = client.instance(id)?.version.parse().map_err(anyhow::Error::msg)?;
     let follows = |version: &EtcdVersion| *version > present && check(&present, version).is_ok();
     let offered = offered_versions(client)?;
     let newest = |installed| {
@@ -97,9 +106,9 @@ fn successor(client: &Client, id: &str) -> Result<Option<String>> {
 }
 
 /// Asks for a change, and waits until what was begun for it has ended. An error where it did not reach its end.
-pub fn change(client: &Client, action: &str, id: &str, parameters: &Value, wait: &Wait) -> Result<()> {
+pub fn change<A: Action>(client: &Client, id: &str, request: &impl RequestOf<A>, wait: &Wait) -> Result<()> {
     let before = Before::of(client, id)?;
-    client.call(action, parameters)?;
+    client.call(request)?;
     wait_with_bar(client, id, wait, &before, &ProgressBar::hidden(), |_| Ok(()))
 }
 
@@ -110,23 +119,24 @@ pub struct Before(Vec<String>);
 impl Before {
     /// Those that there are now.
     pub fn of(client: &Client, id: &str) -> Result<Self> {
-        Ok(Self(tasks(client, id)?.iter().map(|task| text(&task["TaskID"])).collect()))
+        Ok(Self(tasks(client, id)?.iter().map(|task| task.task_id.clone()).collect()))
     }
 }
 
 /// The tasks of an instance, the newest first.
-pub fn tasks(client: &Client, id: &str) -> Result<Vec<Value>> {
-    let filters = json!([{ "Name": "resourceId", "Values": [id] }]);
-    let answer = client.call("DescribeEtcdTasks", &json!({ "Filters": filters }))?;
-    Ok(answer["Tasks"].as_array().cloned().unwrap_or_default())
+pub fn tasks(client: &Client, id: &str) -> Result<Vec<Reply<EtcdTaskInfo>>> {
+    let request = DescribeEtcdTasksRequest { task_id: None, filters: filter("resourceId", &[id]) };
+    Ok(client.call(&request)?.items(|f| f.tasks))
 }
 
 /// What went wrong in a task's last try, with the step in which it did; empty where nothing does.
-pub fn trouble(client: &Client, task: &Value) -> Result<String> {
-    let answer = client.call("DescribeEtcdTaskSteps", &json!({ "TaskID": task["TaskID"] }))?;
-    let steps = answer["Steps"].as_array().cloned().unwrap_or_default();
-    let failed = steps.iter().rfind(|step| !text(&step["FailedMsg"]).is_empty());
-    Ok(failed.map(|step| format!("{}: {}", titles::of_step(step), text(&step["FailedMsg"]))).unwrap_or_default())
+pub fn trouble(client: &Client, task: &EtcdTaskInfo) -> Result<String> {
+    let answer = client.call(&DescribeEtcdTaskStepsRequest { task_id: task.task_id.clone() })?;
+    let failure = answer.steps.iter().flatten().rev().find_map(|step| {
+        let message = step.failed_msg.as_deref().filter(|message| !message.is_empty())?;
+        Some(format!("{}: {message}", titles::of_step(&step.step)))
+    });
+    Ok(failure.unwrap_or_default())
 }
 
 /// Waits until every task has ended that was begun since, and says meanwhile how the instance is; `bar` is brought up to
@@ -147,8 +157,8 @@ pub fn wait_with_bar(
     loop {
         let mut begun = tasks(client, id)?;
         // Snapshots that are taken beside it change nothing.
-        begun.retain(|task| !before.0.contains(&text(&task["TaskID"])) && task["TaskType"] != "create_snapshot");
-        let under_way = begun.iter().find(|task| task["LifeState"] == "process");
+        begun.retain(|task| !before.0.contains(&task.task_id) && task.task_type != "create_snapshot");
+        let under_way = begun.iter().find(|task| task.life_state == "process");
         let trouble = under_way.map(|task| trouble(client, task)).transpose()?.unwrap_or_default();
         // Only the tasks tell the outcome: the instance may have been deleted since they were read.
         let instance = client.instance(id).map(|instance| state(&instance)).unwrap_or_default();
@@ -177,18 +187,17 @@ pub fn wait_with_bar(
 }
 
 /// How an instance and its members are, in a line.
-fn state(instance: &Value) -> String {
-    let members = instance["Members"].as_array().into_iter().flatten().map(|member| {
-        let name = text(&member["Name"]);
-        let ordinal = name.rsplit('-').next().unwrap_or_default().to_owned();
-        format!("{ordinal}:{} {}", text(&member["Status"]), text(&member["Version"]))
+fn state(instance: &Etcd) -> String {
+    let members = instance.members.iter().flatten().map(|member| {
+        let ordinal = member.name.rsplit('-').next().unwrap_or_default();
+        format!("{ordinal}:{} {}", member.status, member.version)
     });
-    format!("  {:10} {}", text(&instance["Status"]), members.collect::<Vec<_>>().join(", "))
+    format!("  {:10} {}", instance.status, members.collect::<Vec<_>>().join(", "))
 }
 
 /// Says how the tasks ended.
-fn outcome(client: &Client, id: &str, ended: &[Value], took: Duration) -> Result<()> {
-    if let Some(failed) = ended.iter().find(|task| task["LifeState"] == "failed") {
+fn outcome(client: &Client, id: &str, ended: &[Reply<EtcdTaskInfo>], took: Duration) -> Result<()> {
+    if let Some(failed) = ended.iter().find(|task| task.life_state == "failed") {
         let (kind, why) = (titles::of_task(failed), trouble(client, failed)?);
         bail!(
             "{id}: task \"{kind}\" failed after {:.1} s. {why}\nSee `cetcd events {id}` for details",
@@ -217,6 +226,7 @@ pub struct Renew {
 
 /// Renews the lease, and prints until when it is.
 pub fn renew(client: &Client, renew: &Renew, format: Format) -> Result<()> {
-    let answer = client.call("RenewEtcdInstance", &json!({ "InstanceId": renew.id, "Period": renew.months }))?;
-    if format == Format::Table { say!("Paid until {}", text(&answer["ExpiresAt"])) } else { Ok(()) }
+    let answer =
+        client.call(&RenewEtcdInstanceRequest { instance_id: renew.id.clone(), period: renew.months.into() })?;
+    if format == Format::Table { say!("Paid until {}", answer.expires_at) } else { Ok(()) }
 }

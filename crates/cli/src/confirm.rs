@@ -3,18 +3,16 @@
 use std::io::{self, IsTerminal};
 
 use anyhow::{Result, ensure};
-use cetcd_api::{ActionInfo, Class, DRY_RUN};
-use serde_json::Value;
+use cetcd_api::{ActionInfo, Class, DRY_RUN, Record, actions::RestoreEtcdSnapshotRequest};
+use serde_json::{Map, Value};
 
-use super::{
-    client::Client,
-    output::{inform, text},
-};
+use super::{client::Client, output::inform};
 
 /// Whether the request destroys something, and there is a person to ask. Scripts are not asked.
-pub fn is_needed(action: &ActionInfo, parameters: &Value) -> bool {
-    let destroys =
-        action.class == Class::Destroy && parameters[DRY_RUN.name] != true && parameters["NewInstance"].is_null();
+pub fn is_needed(action: &ActionInfo, parameters: &Map<String, Value>) -> bool {
+    let get = |name: &str| parameters.get(name).unwrap_or(&Value::Null);
+    let is_into_new_instance = !get(RestoreEtcdSnapshotRequest::FIELD.new_instance.name).is_null();
+    let destroys = action.class == Class::Destroy && *get(DRY_RUN.name) != true && !is_into_new_instance;
     destroys && is_run_by_a_person()
 }
 
@@ -25,11 +23,11 @@ fn is_run_by_a_person() -> bool {
 }
 
 /// Asks; an error where anything else is typed.
-pub fn ask(client: &Client, endpoint: &str, action: &ActionInfo, parameters: &Value) -> Result<()> {
-    let mut texts = parameters.as_object().into_iter().flatten().filter_map(|(_, value)| value.as_str());
-    let name = match parameters["InstanceId"].as_str() {
+pub fn ask(client: &Client, endpoint: &str, action: &ActionInfo, parameters: &Map<String, Value>) -> Result<()> {
+    let mut texts = parameters.values().filter_map(Value::as_str);
+    let name = match parameters.get(super::names::INSTANCE_ID).and_then(Value::as_str) {
         // Backups outlive their instance.
-        Some(id) => client.instance(id).map_or_else(|_| id.to_owned(), |instance| text(&instance["Name"])),
+        Some(id) => client.instance(id).map_or_else(|_| id.to_owned(), |instance| instance.name.clone()),
         None => texts.next().unwrap_or("yes").to_owned(),
     };
     inform!("{} at {endpoint}: {}\nType {name} to continue:", action.name, action.doc.trim());

@@ -7,6 +7,7 @@ use std::{
 };
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
+use cetcd_api::actions::GetCallerIdentityRequest;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::state::CREDENTIALS_FILE;
 use serde::{Deserialize, Serialize};
@@ -161,7 +162,7 @@ pub fn run(global: &Global, command: Contexts) -> Result<()> {
             );
             let mut context = Context::unnamed(global)?;
             context.ca_file = context.ca_file.map(std::path::absolute).transpose()?;
-            Client::of(&context, global)?.call("GetCallerIdentity", &json!({}))?;
+            Client::of(&context, global)?.call(&GetCallerIdentityRequest {})?;
             inform!(
                 "Added context {name} for {}. Make it the default with `cetcd context use {name}`.",
                 context.endpoint

@@ -6,12 +6,21 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use cetcd_api::{
+    actions::{
+        CreateEtcdInstance, DescribeEtcdAvailableVersionsRequest, DescribeEtcdCreatingProgressRequest,
+        DescribeEtcdSubnetsRequest,
+    },
+    structures::TaskStepInfo,
+    values::StepState,
+};
+use cetcd_client::{Document, Reply};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
-use serde_json::{Map, Value, json};
+use serde_json::{Map, Value};
 
 use super::{
     client::Client,
-    output::{Format, inform, items, print_data, say, text},
+    output::{Format, cell, inform, items, print_data, say},
     titles,
 };
 
@@ -65,81 +74,80 @@ const POLL_EVERY: Duration = Duration::from_millis(150);
 pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let parameters = parameters(client, &create)?;
     let began = Instant::now();
-    let answer = client.call("CreateEtcdInstance", &parameters)?;
-    let id = text(&answer["InstanceId"]);
+    let answer = client.call(&parameters)?;
+    let id = &answer.instance_id;
     if !create.no_wait {
-        watch(client, &id, Duration::from_secs(create.timeout))?;
+        watch(client, id, Duration::from_secs(create.timeout))?;
         inform!("{id} is running after {:.1} s", began.elapsed().as_secs_f64());
     }
     match format {
         Format::Table => say!("{id}")?,
-        Format::Json | Format::Yaml | Format::Name => print_data(format, &answer)?,
+        Format::Json | Format::Yaml | Format::Name => print_data(format, answer.json())?,
     }
     Ok(())
 }
 
-fn parameters(client: &Client, create: &Create) -> Result<Value> {
-    let mut parameters = Map::new();
-    if let Some(json) = &create.json {
-        let more: Value = serde_json::from_str(json).context("--json is not valid JSON")?;
-        let Value::Object(more) = more else { bail!("--json must be a JSON object") };
-        parameters.extend(more);
-    }
-    let named = [
-        ("Name", json!(create.name)),
-        ("VpcId", json!(create.vpc)),
-        ("ServiceSubnetId", json!(create.service_subnet)),
-        ("SubnetIds", json!(Some(&create.subnets).filter(|all| !all.is_empty()))),
-        ("EtcdVersion", json!(create.version)),
-        ("Size", json!(create.size)),
-    ];
-    for (name, value) in named.into_iter().filter(|(_, value)| !value.is_null()) {
-        parameters.entry(name).or_insert(value);
-    }
+fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdInstance>> {
+    let given = create.json.as_deref().map(serde_json::from_str).transpose().context("--json is not valid JSON")?;
+    let Value::Object(given) = given.unwrap_or_else(|| Map::new().into()) else {
+        bail!("--json must be a JSON object")
+    };
+    let mut parameters = Document::<CreateEtcdInstance>::new(given);
+    parameters.set_default(|f| f.name, create.name.clone());
+    parameters.set_default(|f| f.vpc_id, create.vpc.clone());
+    parameters.set_default(|f| f.service_subnet_id, create.service_subnet.clone());
+    parameters.set_default(|f| f.subnet_ids, Some(create.subnets.clone()).filter(|all| !all.is_empty()));
+    parameters.set_default(|f| f.etcd_version, create.version.clone());
+    parameters.set_default(|f| f.size, create.size);
     if let Some(description) = &create.description {
-        parameters.insert("Description".to_owned(), json!(description));
+        parameters.set(|f| f.description, description.clone());
     }
     if let Some(size) = create.disk_size {
-        parameters.insert("DiskSize".to_owned(), json!(size));
+        parameters.set(|f| f.disk_size, size);
     }
     if create.protect {
-        parameters.insert("DeletionProtection".to_owned(), json!(true));
+        parameters.set(|f| f.deletion_protection, true);
     }
-    completed(client, parameters.into())
+    completed(client, parameters)
 }
 
 /// Parameters of CreateEtcdInstance, with what the service has in the place of what is required and left out.
-pub fn completed(client: &Client, mut parameters: Value) -> Result<Value> {
-    let mut fill = |name: &str, default: &dyn Fn(&Value) -> Result<Value>| {
-        if parameters[name].is_null() {
-            parameters[name] = default(&parameters)?;
-        }
-        anyhow::Ok(())
-    };
-    let subnets = || anyhow::Ok(items(&client.call("DescribeEtcdSubnets", &json!({}))?["Subnets"]).to_vec());
-    fill("Size", &|_| Ok(DEFAULT_SIZE.into()))?;
-    fill("EtcdVersion", &|_| Ok(newest_installed(client)?.into()))?;
-    fill("VpcId", &|given| {
-        let all = subnets()?;
-        let first = all.iter().find(|subnet| items(&given["SubnetIds"]).contains(&subnet["SubnetId"])).or(all.first());
-        Ok(first.context("the service has no VPC in this region. Add one to its `networks` setting")?["VpcId"].clone())
-    })?;
-    fill("SubnetIds", &|given| {
-        Ok(subnets()?
-            .iter()
-            .filter(|subnet| subnet["VpcId"] == given["VpcId"])
-            .map(|subnet| subnet["SubnetId"].clone())
-            .collect())
-    })?;
-    fill("ServiceSubnetId", &|given| Ok(given["SubnetIds"][0].clone()))?;
+pub fn completed(
+    client: &Client,
+    mut parameters: Document<CreateEtcdInstance>,
+) -> Result<Document<CreateEtcdInstance>> {
+    let subnets = || anyhow::Ok(client.call(&DescribeEtcdSubnetsRequest {})?.items(|f| f.subnets));
+    if parameters.get(|f| f.size).is_null() {
+        parameters.set(|f| f.size, DEFAULT_SIZE);
+    }
+    if parameters.get(|f| f.etcd_version).is_null() {
+        parameters.set(|f| f.etcd_version, newest_installed(client)?);
+    }
+    if parameters.get(|f| f.vpc_id).is_null() {
+        let (all, given) = (subnets()?, items(parameters.get(|f| f.subnet_ids)));
+        let first = all.iter().find(|subnet| given.iter().any(|id| *id == subnet.subnet_id)).or(all.first());
+        let first = first.context("the service has no VPC in this region. Add one to its `networks` setting")?;
+        parameters.set(|f| f.vpc_id, first.vpc_id.clone());
+    }
+    if parameters.get(|f| f.subnet_ids).is_null() {
+        let of_vpc = subnets()?.into_iter().filter(|subnet| *parameters.get(|f| f.vpc_id) == subnet.vpc_id);
+        let ids: Vec<String> = of_vpc.map(|subnet| subnet.subnet_id.clone()).collect();
+        parameters.set(|f| f.subnet_ids, ids);
+    }
+    if parameters.get(|f| f.service_subnet_id).is_null() {
+        let first = parameters.get(|f| f.subnet_ids)[0].clone();
+        parameters.set(|f| f.service_subnet_id, first);
+    }
     Ok(parameters)
 }
 
 /// The versions on offer, the newest first, each with whether it is installed: a download may take long.
 pub fn offered_versions(client: &Client) -> Result<Vec<(String, bool)>> {
-    let answer = client.call("DescribeEtcdAvailableVersions", &json!({}))?;
-    let versions = answer["Versions"].as_array().cloned().unwrap_or_default();
-    Ok(versions.iter().map(|version| (text(&version["Version"]), version["Remark"] == "installed")).collect())
+    let answer = client.call(&DescribeEtcdAvailableVersionsRequest {})?;
+    let versions = answer.versions.iter().flatten();
+    Ok(versions
+        .map(|one| (one.version.clone().unwrap_or_default(), one.remark.as_deref() == Some("installed")))
+        .collect())
 }
 
 fn newest_installed(client: &Client) -> Result<String> {
@@ -156,17 +164,16 @@ pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
     let mut display = Display::new(id);
     let began = Instant::now();
     loop {
-        let answer = client.call("DescribeEtcdCreatingProgress", &json!({ "InstanceId": id }))?;
-        let steps = answer["Steps"].as_array().cloned().unwrap_or_default();
+        let steps = client.call(&DescribeEtcdCreatingProgressRequest { instance_id: id.into() })?.items(|f| f.steps);
         display.show(&steps);
-        if !steps.is_empty() && steps.iter().all(|step| step["LifeState"] == "success") {
+        if !steps.is_empty() && steps.iter().all(|step| step.life_state == StepState::Success) {
             display.finish();
             return Ok(());
         }
         if began.elapsed() > limit {
             display.finish();
-            let stuck = steps.iter().find(|step| step["LifeState"] != "success");
-            let (step, why) = stuck.map_or_else(Default::default, |s| (titles::of_step(s), text(&s["FailedMsg"])));
+            let stuck = steps.iter().find(|step| step.life_state != StepState::Success);
+            let (step, why) = stuck.map_or_else(Default::default, |s| (titles::of_step(&s.step), cell!(s.failed_msg)));
             let why = if why.is_empty() { why } else { format!(" ({why})") };
             bail!(
                 "{id} is still being created after {} s. Current step: {step}{why}. See `cetcd tasks` and the service's log",
@@ -191,10 +198,10 @@ impl Display {
         Self { lines: Vec::new(), all, said: Vec::new() }
     }
 
-    fn show(&mut self, steps: &[Value]) {
+    fn show(&mut self, steps: &[Reply<TaskStepInfo>]) {
         for step in steps {
-            let (name, state) = (titles::of_step(step), titles::of_state(step));
-            let why = text(&step["FailedMsg"]);
+            let (name, state) = (titles::of_step(&step.step), titles::of_state(&cell!(step.life_state)));
+            let why = cell!(step.failed_msg);
             let line = if why.is_empty() { format!("{name:37} {state}") } else { format!("{name:37} {state}: {why}") };
             match &self.all {
                 Some(all) => {
@@ -208,7 +215,11 @@ impl Display {
                         self.lines.push((name.clone(), bar));
                     }
                     let Some((_, bar)) = self.lines.iter().find(|(known, _)| *known == name) else { continue };
-                    if step["LifeState"] == "success" { bar.finish_with_message(line) } else { bar.set_message(line) }
+                    if step.life_state == StepState::Success {
+                        bar.finish_with_message(line);
+                    } else {
+                        bar.set_message(line);
+                    }
                 }
                 None if state != "pending" && !self.said.contains(&line) => {
                     inform!("  {line}");

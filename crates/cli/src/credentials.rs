@@ -3,13 +3,20 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
+use cetcd_api::{
+    actions::{
+        DescribeEtcdCertificatesRequest, DescribeEtcdCredentialsRequest, IssueEtcdCertificateRequest,
+        RevokeEtcdCertificateRequest, RotateEtcdCredentialsRequest,
+    },
+    structures::{EtcdCertificate, EtcdCredential},
+};
+use cetcd_client::Reply;
 use cetcd_host::files::{private_dir, write_private};
-use serde_json::{Value, json};
 
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{self, Format, inform, print, print_data, say, text},
+    output::{self, Format, cell, cells, inform, print_data, print_items, say},
 };
 
 /// Shows an instance's credentials, or writes them to files.
@@ -111,11 +118,11 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
     }
     let id = show.id.as_deref().unwrap_or_default();
     let Some(dir) = &show.write else {
-        let answer = client.call("DescribeEtcdCredentials", &json!({ "InstanceId": id }))?;
+        let answer = client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into() })?;
         if format == Format::Table {
-            return answer["Credentials"].as_array().into_iter().flatten().try_for_each(print_texts);
+            return answer.credentials.iter().flatten().try_for_each(print_texts);
         }
-        return print_data(format, &answer["Credentials"]);
+        return print_data(format, answer.json_of(|f| f.credentials));
     };
     let files = write(client, id, dir)?;
     say!("etcdctl {}", files.etcdctl_flags().join(" "))?;
@@ -123,61 +130,66 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
 }
 
 /// The three PEM texts.
-fn print_texts(credential: &Value) -> Result<()> {
-    ["CACert", "Cert", "Key"].iter().try_for_each(|field| output::write(format_args!("{}", text(&credential[field]))))
+fn print_texts(credential: &EtcdCredential) -> Result<()> {
+    pem_texts(credential).iter().try_for_each(|pem| output::write(format_args!("{pem}")))
+}
+
+/// The CA, the certificate and its key.
+fn pem_texts(credential: &EtcdCredential) -> [&str; 3] {
+    [&credential.ca_cert, &credential.cert, &credential.key].map(|pem| pem.as_deref().unwrap_or_default())
 }
 
 fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
-    let mut parameters = json!({ "InstanceId": issue.id, "Days": issue.days });
-    if let Some(user) = &issue.user {
-        parameters["CommonName"] = json!(user);
-    }
+    let request = IssueEtcdCertificateRequest {
+        instance_id: issue.id.clone(),
+        common_name: issue.user.clone(),
+        days: issue.days,
+    };
     // The key is given out once: whatever may fail comes before.
     let place =
         issue.write.as_deref().map(|dir| anyhow::Ok((endpoint(client, &issue.id)?, folder(dir)?))).transpose()?;
-    let answer = client.call("IssueEtcdCertificate", &parameters)?;
-    let credential = &answer["Credential"];
+    let answer = client.call(&request)?;
+    let credential = &answer.credential;
     match place {
         Some((endpoint, dir)) => {
             let files = ClientFiles { endpoint, files: Some(put(credential, &dir)?) };
             say!("etcdctl {}", files.etcdctl_flags().join(" "))
         }
         None if format == Format::Table => print_texts(credential),
-        None => print_data(format, &answer),
+        None => print_data(format, answer.json()),
     }
 }
 
 fn revoke(client: &Client, id: &str, serial: &str, format: Format) -> Result<()> {
-    let answer = client.call("RevokeEtcdCertificate", &json!({ "InstanceId": id, "SerialNumber": serial }))?;
+    let answer = client.call(&RevokeEtcdCertificateRequest { instance_id: id.into(), serial_number: serial.into() })?;
     if format != Format::Table {
-        return print_data(format, &answer);
+        return print_data(format, answer.json());
     }
-    if text(&answer["State"]) != "revoked" {
+    if answer.state != "revoked" {
         return say!(
             "Some members of {id} still accept the certificate. Run `cetcd credentials list {id}` to see when \
              {serial} is revoked."
         );
     }
-    say!("{serial} is revoked. Existing connections will be closed by {}.", text(&answer["ConnectionsEndBy"]))?;
+    say!("{serial} is revoked. Existing connections will be closed by {}.", cell!(answer.connections_end_by))?;
     inform!("Direct connections to a member, which bypass the endpoint, stay open until that member restarts.");
     Ok(())
 }
 
 fn list(client: &Client, id: &str, format: Format) -> Result<()> {
-    let answer = client.call("DescribeEtcdCertificates", &json!({ "InstanceId": id }))?;
-    let all = &answer["Certificates"];
-    let fields = ["SerialNumber", "CommonName", "IssuedAt", "ExpiresAt", "State"];
-    let row = |one: &Value| fields.map(|field| text(&one[field])).to_vec();
-    let rows = all.as_array().into_iter().flatten().map(row).collect();
-    print(format, all, &["serial number", "user", "issued", "ends", "state"], rows)
+    let answer = client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() })?;
+    let headings = ["serial number", "user", "issued", "ends", "state"];
+    let row = |one: &Reply<EtcdCertificate>| cells!(one; serial_number, common_name, issued_at, expires_at, state);
+    print_items(format, &answer, |f| f.certificates, headings, row)
 }
 
 fn rotate(client: &Client, rotate: &Rotate) -> Result<()> {
-    let mut parameters = json!({ "InstanceId": rotate.id, "EndOverlap": rotate.end_overlap });
-    if let Some(seconds) = rotate.overlap {
-        parameters["OverlapSeconds"] = json!(seconds);
-    }
-    change(client, "RotateEtcdCredentials", &rotate.id, &parameters, &rotate.wait)?;
+    let request = RotateEtcdCredentialsRequest {
+        instance_id: rotate.id.clone(),
+        overlap_seconds: rotate.overlap,
+        end_overlap: Some(rotate.end_overlap),
+    };
+    change(client, &rotate.id, &request, &rotate.wait)?;
     if !rotate.end_overlap && rotate.overlap != Some(0) {
         inform!(
             "Give the new credentials to your clients, and restart any client that reads them only at startup. The \
@@ -190,15 +202,15 @@ fn rotate(client: &Client, rotate: &Rotate) -> Result<()> {
 /// Writes the credentials of `id` into `dir`.
 pub fn write(client: &Client, id: &str, dir: &Path) -> Result<ClientFiles> {
     let endpoint = endpoint(client, id)?;
-    let answer = client.call("DescribeEtcdCredentials", &json!({ "InstanceId": id }))?;
-    let Some(credential) = answer["Credentials"].get(0) else {
+    let answer = client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into() })?;
+    let Some(credential) = answer.credentials.iter().flatten().next() else {
         return Ok(ClientFiles { endpoint, files: None });
     };
     Ok(ClientFiles { endpoint, files: Some(put(credential, &folder(dir)?)?) })
 }
 
 fn endpoint(client: &Client, id: &str) -> Result<String> {
-    let endpoint = text(&client.instance(id)?["Endpoint"]);
+    let endpoint = client.instance(id)?.endpoint.clone().unwrap_or_default();
     if endpoint.is_empty() {
         bail!("{id} has no endpoint yet. Check its status with `cetcd get {id}`");
     }
@@ -211,12 +223,10 @@ fn folder(dir: &Path) -> Result<PathBuf> {
 }
 
 /// Writes one credential: the CA, the certificate and its key.
-fn put(credential: &Value, dir: &Path) -> Result<[PathBuf; 3]> {
-    let files = [("CACert", "ca.crt"), ("Cert", "client.crt"), ("Key", "client.key")];
-    for (field, name) in files {
-        let path = dir.join(name);
-        write_private(&path, text(&credential[field]).as_bytes())
-            .with_context(|| format!("cannot write {}", path.display()))?;
+fn put(credential: &EtcdCredential, dir: &Path) -> Result<[PathBuf; 3]> {
+    let paths = ["ca.crt", "client.crt", "client.key"].map(|name| dir.join(name));
+    for (path, pem) in paths.iter().zip(pem_texts(credential)) {
+        write_private(path, pem.as_bytes()).with_context(|| format!("cannot write {}", path.display()))?;
     }
-    Ok(files.map(|(_, name)| dir.join(name)))
+    Ok(paths)
 }

@@ -9,7 +9,7 @@ use anyhow::{Context, Result};
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::versions::Installer;
 
-use super::{Global, client::Client, credentials, output::text};
+use super::{Global, client::Client, credentials};
 use cetcd_server::serve::versions;
 
 /// Runs etcdctl against an instance.
@@ -26,7 +26,7 @@ pub struct Ctl {
 pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let client = &Client::open(global)?;
     let version: EtcdVersion =
-        text(&client.instance(&ctl.id)?["Version"]).parse().map_err(|reason: String| anyhow::anyhow!(reason))?;
+        client.instance(&ctl.id)?.version.parse().map_err(|reason: String| anyhow::anyhow!(reason))?;
     // Any user of the API runs this command, also one who may not read the service's data directory.
     let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();
     let settings = if is_operator { global.settings(None)? } else { global.settings_from(None)? };

@@ -11,6 +11,7 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use cetcd_api::actions::{DescribeEtcdHealthRequest, DescribeEtcdHealthSummaryRequest};
 use cetcd_backup::{Location, store::probe};
 use cetcd_controller::backups::StoredBackups;
 use cetcd_core::{
@@ -25,7 +26,7 @@ use serde_json::{Value, json};
 use super::{
     Exit, Global,
     client::Client,
-    output::{items, print, size, text},
+    output::{print, size, text},
 };
 use cetcd_server::{advisories, disks, serve, settings::Settings, state, storage};
 
@@ -277,17 +278,17 @@ fn service(global: &Global, settings: &Settings) -> Result<Found> {
         return Ok(Found::Warning(format!("the service has not been started yet; its address {listen} is free")));
     }
     let client = Client::open(global)?;
-    let answer = client.call("DescribeEtcdHealthSummary", &json!({}))?;
-    let all = items(&answer["Instances"]);
-    if let Some(stale) = all.iter().find(|one| !one["StaleSince"].is_null()) {
-        let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": stale["InstanceId"] }))?;
+    let answer = client.call(&DescribeEtcdHealthSummaryRequest::default())?;
+    let all = answer.instances.as_deref().unwrap_or_default();
+    if let Some(stale) = all.iter().find(|one| one.stale_since.is_some()) {
+        let health = client.call(&DescribeEtcdHealthRequest { instance_id: stale.instance_id.clone() })?;
         if let Some(unobserved) =
-            items(&health["Conditions"]).iter().find(|one| one["Type"] == "MembersObserved" && one["Holds"] == false)
+            health.conditions.iter().flatten().find(|one| one.kind == "MembersObserved" && !one.holds)
         {
-            bail!("the state of {} is unknown: {}", text(&stale["InstanceId"]), text(&unobserved["Reason"]));
+            bail!("the state of {} is unknown: {}", stale.instance_id, unobserved.reason);
         }
     }
-    let well = all.iter().filter(|one| one["Healthy"] == true).count();
+    let well = all.iter().filter(|one| one.healthy).count();
     Ok(Found::of(
         well == all.len(),
         format!("the service responds, and {well} of {} instances are healthy", all.len()),

@@ -1,13 +1,14 @@
 //! `cetcd events`.
 
 use anyhow::Result;
+use cetcd_api::{actions::DescribeEtcdEventsRequest, structures::EtcdEvent};
+use cetcd_client::Reply;
 use clap::ValueEnum;
-use serde_json::{Value, json};
 
 use super::{
-    client::Client,
+    client::{Client, filter},
     follow::repeat,
-    output::{Format, items, print, print_streamed, text},
+    output::{Format, cells, print_items, print_streamed},
 };
 
 /// Lists what was seen of an instance, what was done about it, and why: the newest first.
@@ -33,42 +34,42 @@ enum Level {
     Error,
 }
 
-const FIELDS: [&str; 4] = ["Time", "Level", "Message", "Reason"];
-
 /// The largest page of DescribeEtcdEvents.
-const PAGE: usize = 100;
+const PAGE: u16 = 100;
 
 /// Prints the events.
 pub fn run(client: &Client, events: &Events, format: Format) -> Result<()> {
-    let levels = match events.level {
-        Level::Info => vec![],
-        Level::Warning => vec!["warning", "error"],
-        Level::Error => vec!["error"],
+    let filters = match events.level {
+        Level::Info => None,
+        Level::Warning => filter("level", &["warning", "error"]),
+        Level::Error => filter("level", &["error"]),
     };
-    let filters: Vec<Value> =
-        (!levels.is_empty()).then(|| json!({ "Name": "level", "Values": levels })).into_iter().collect();
-    let parameters = json!({ "InstanceId": events.instance, "Limit": events.limit, "Filters": filters });
+    let limit = if events.follow { PAGE } else { events.limit };
+    let request = DescribeEtcdEventsRequest {
+        instance_id: events.instance.clone(),
+        filters,
+        offset: None,
+        limit: Some(limit.into()),
+    };
     if events.follow {
-        return follow(client, parameters, format);
+        return follow(client, &request, events.limit, format);
     }
-    let answer = client.call("DescribeEtcdEvents", &parameters)?;
-    let rows =
-        answer["Events"].as_array().into_iter().flatten().map(|e| FIELDS.map(|f| text(&e[f])).to_vec()).collect();
-    print(format, &answer["Events"], &["time", "level", "message", "reason"], rows)
+    print_items(format, &client.call(&request)?, |f| f.events, ["time", "level", "message", "reason"], row)
+}
+
+fn row(event: &Reply<EtcdEvent>) -> [String; 4] {
+    cells!(event; time, level, message, reason)
 }
 
 /// An event may be recorded after later ones, so what is new is found by its ID and not by its time.
-fn follow(client: &Client, mut parameters: Value, format: Format) -> Result<()> {
-    let mut most = usize::try_from(parameters["Limit"].as_u64().unwrap_or_default())?;
-    parameters["Limit"] = PAGE.into();
+fn follow(client: &Client, request: &DescribeEtcdEventsRequest, mut most: u16, format: Format) -> Result<()> {
     let mut known = Vec::new();
     repeat(true, || {
-        let answer = client.call("DescribeEtcdEvents", &parameters)?;
-        let newest = items(&answer["Events"]);
-        for event in newest.iter().take(most).rev().filter(|event| !known.contains(&event["EventId"])) {
-            print_streamed(format, event, FIELDS.map(|field| text(&event[field])).join("  ").trim_end())?;
+        let newest = client.call(request)?.items(|f| f.events);
+        for event in newest.iter().take(most.into()).rev().filter(|event| !known.contains(&event.event_id)) {
+            print_streamed(format, event.json(), row(event).join("  ").trim_end())?;
         }
-        (known, most) = (newest.iter().map(|event| event["EventId"].clone()).collect(), PAGE);
+        (known, most) = (newest.iter().map(|event| event.event_id.clone()).collect(), PAGE);
         Ok(())
     })
 }

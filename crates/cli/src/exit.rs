@@ -36,7 +36,7 @@ impl Exit {
             Some(Error::Refused { .. }) => Self::Refused,
             Some(Error::DryRun) => Self::Done,
             Some(Error::Unreachable { .. }) => Self::Unreachable,
-            None => Self::Failed,
+            Some(Error::Mismatch { .. }) | None => Self::Failed,
         }
     }
 }

@@ -5,13 +5,12 @@ use std::path::Path;
 use anyhow::{Context, Result};
 use clap::{Command, CommandFactory, FromArgMatches, Parser};
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell, env::Shells};
-use serde_json::json;
 
 use super::{
     Arguments, Exit,
     client::Client,
     names,
-    output::{self, text},
+    output::{self},
     values,
 };
 
@@ -66,8 +65,8 @@ fn with_names(command: Command) -> Command {
 
 fn instances() -> Result<Vec<CompletionCandidate>> {
     let global = Arguments::try_parse_from(["cetcd", "list"])?.global;
-    let all = names::instances(&Client::open(&global)?, &json!({}))?;
-    let words = all.iter().flat_map(|instance| [text(&instance["Name"]), text(&instance["InstanceId"])]);
+    let all = names::instances(&Client::open(&global)?)?;
+    let words = all.iter().flat_map(|instance| [instance.name.clone(), instance.instance_id.clone()]);
     // Another user chose the name, and a shell puts it on the command line as it is.
     let is_plain = |word: &String| word.chars().all(|letter| letter.is_alphanumeric() || "-_.".contains(letter));
     Ok(words.filter(is_plain).map(CompletionCandidate::new).collect())

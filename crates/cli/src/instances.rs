@@ -6,13 +6,21 @@ use std::{
 };
 
 use anyhow::{Result, bail};
-use serde_json::{Value, json};
+use cetcd_api::{
+    actions::{
+        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdHealthRequest,
+        DescribeEtcdHealthSummaryRequest, DescribeEtcdInstancesRequest, DescribeEtcdInternetRequest,
+        DisableEtcdInstanceDeletionProtectionRequest,
+    },
+    structures::{Etcd, EtcdHealthSummary},
+};
+use cetcd_client::Reply;
+use serde_json::json;
 
 use super::{
-    client::{Client, Error},
+    client::{Client, Error, filter},
     follow::repeat,
-    names::instances,
-    output::{Format, inform, print, print_streamed, say, text},
+    output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, text},
     status::print_health,
 };
 
@@ -55,10 +63,11 @@ const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Prints every instance.
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
-    let of_vpc = |vpc| json!({ "Filters": [{ "Name": "vpc-id", "Values": [vpc] }] });
+    let filters = list.vpc.as_ref().and_then(|vpc| filter("vpc-id", &[vpc]));
+    let request = DescribeEtcdInstancesRequest { filters, ..Default::default() };
     let mut printed = None;
     repeat(list.watch, || {
-        let all = instances(client, &list.vpc.as_ref().map_or(json!({}), of_vpc))?;
+        let all = client.list(&request)?;
         // The JSON is what DescribeEtcdInstances answers; health is a column of the table.
         let now = (all, if format == Format::Table { health(client)? } else { BTreeMap::new() });
         if printed.as_ref() == Some(&now) {
@@ -73,80 +82,64 @@ pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     })
 }
 
-fn print_list(all: &[Value], health: &BTreeMap<String, String>, format: Format) -> Result<()> {
-    let rows = all
-        .iter()
-        .map(|i| {
-            let members = i["Members"].as_array().map_or(0, Vec::len);
-            let running = i["Members"].as_array().map_or(0, |m| m.iter().filter(|m| m["Status"] == "Running").count());
-            vec![
-                text(&i["InstanceId"]),
-                text(&i["Name"]),
-                text(&i["Status"]),
-                text(&i["Version"]),
-                format!("{running}/{members}"),
-                health.get(&text(&i["InstanceId"])).cloned().unwrap_or_else(|| "unknown".to_owned()),
-                text(&i["Endpoint"]),
-            ]
-        })
-        .collect();
-    print(format, &json!(all), &["id", "name", "status", "version", "members", "health", "endpoint"], rows)
+fn print_list(all: &[Reply<Etcd>], health: &BTreeMap<String, String>, format: Format) -> Result<()> {
+    print_all(format, all, ["id", "name", "status", "version", "members", "health", "endpoint"], |instance| {
+        let [id, name, status, version, endpoint] = cells!(instance; instance_id, name, status, version, endpoint);
+        let members = instance.members.as_deref().unwrap_or_default();
+        let running = members.iter().filter(|member| member.status == "Running").count();
+        let health = health.get(&id).cloned().unwrap_or_else(|| "unknown".to_owned());
+        [id, name, status, version, format!("{running}/{}", members.len()), health, endpoint]
+    })
 }
 
 /// What is wrong with each instance, by ID; one that was not observed yet is left out.
 fn health(client: &Client) -> Result<BTreeMap<String, String>> {
-    let answer = client.call("DescribeEtcdHealthSummary", &json!({}))?;
-    let word = |summary: &Value| match text(&summary["Trouble"]) {
-        trouble if !trouble.is_empty() => Some(trouble),
-        _ => (summary["Healthy"] == true).then(|| "healthy".to_owned()),
+    let answer = client.call(&DescribeEtcdHealthSummaryRequest::default())?;
+    let word = |summary: &EtcdHealthSummary| match summary.trouble.as_str() {
+        "" => summary.healthy.then(|| "healthy".to_owned()),
+        trouble => Some(trouble.to_owned()),
     };
-    let all = answer["Instances"].as_array().into_iter().flatten();
-    Ok(all.filter_map(|summary| Some((text(&summary["InstanceId"]), word(summary)?))).collect())
+    let all = answer.instances.iter().flatten();
+    Ok(all.filter_map(|summary| Some((summary.instance_id.clone(), word(summary)?))).collect())
 }
 
 /// Prints one instance with its members.
 pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
-    let mut instance = client.instance(&get.id)?;
-    let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": get.id }))?;
-    instance["Health"] = ["Healthy", "Conditions", "Activity"]
-        .into_iter()
-        .map(|field| (field.to_owned(), health[field].clone()))
-        .collect();
-    let internet = client.call("DescribeEtcdInternet", &json!({ "InstanceId": get.id }))?;
-    instance["Internet"] = ["Enabled", "Open", "Endpoint", "AllowedNetworks", "Reason"]
-        .into_iter()
-        .map(|field| (field.to_owned(), internet[field].clone()))
-        .collect();
+    let id = &get.id;
+    let instance = client.instance(id)?;
+    let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
+    let internet = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
+    let mut data = instance.json().clone();
+    data["Health"] = pick!(health; healthy, conditions, activity).into_iter().collect();
+    data["Internet"] = pick!(internet; enabled, open, endpoint, allowed_networks, reason).into_iter().collect();
     if format == Format::Table {
-        for field in
-            ["InstanceId", "Name", "Description", "Status", "Version", "VpcId", "Endpoint", "DeletionProtection"]
-        {
-            say!("{field:20}{}", text(&instance[field]))?;
+        let fields =
+            pick!(instance; instance_id, name, description, status, version, vpc_id, endpoint, deletion_protection);
+        for (name, value) in fields {
+            say!("{name:20}{}", text(&value))?;
         }
-        if internet["Enabled"] == true {
-            let networks: Vec<String> =
-                internet["AllowedNetworks"].as_array().into_iter().flatten().map(text).collect();
-            let open = if internet["Open"] == true { "from" } else { "not open yet; will accept clients from" };
-            say!("{:20}{} {open} {}", "Internet", text(&internet["Endpoint"]), networks.join(", "))?;
+        if internet.enabled {
+            let networks = internet.allowed_networks.as_deref().unwrap_or_default().join(", ");
+            let open = if internet.open { "from" } else { "not open yet; will accept clients from" };
+            say!("{:20}{} {open} {networks}", "Internet", cell!(internet.endpoint))?;
         }
         say!("")?;
     }
-    let members = instance["Members"].as_array().cloned().unwrap_or_default();
-    let rows = members.iter().map(|m| ["Name", "Status", "Version", "Zone"].map(|f| text(&m[f])).to_vec()).collect();
-    print(format, &instance, &["member", "status", "version", "zone"], rows)?;
+    let members = instance.items(|f| f.members);
+    let rows = members.iter().map(|member| cells!(member; name, status, version, zone).into()).collect();
+    print(format, &data, &["member", "status", "version", "zone"], rows)?;
     if format == Format::Table {
-        print_health(&health, &instance["Members"])?;
+        print_health(&health, &members.iter().map(|member| member.status.as_str()).collect::<Vec<_>>())?;
     }
     Ok(())
 }
 
 /// Deletes an instance and waits until nothing of it is left.
 pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
-    let parameters = json!({ "InstanceId": delete.id });
     if delete.unprotect {
-        client.call("DisableEtcdInstanceDeletionProtection", &parameters)?;
+        client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
     }
-    client.call("DeleteEtcdInstance", &parameters)?;
+    client.call(&DeleteEtcdInstanceRequest { instance_id: delete.id.clone() })?;
     if delete.no_wait {
         return Ok(());
     }
@@ -175,11 +168,15 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
 
 /// Lists the snapshots that should have been deleted with the instance and were not.
 fn report_backups_left(client: &Client, id: &str) {
-    let wanted = json!({ "InstanceId": id, "Filters": [{ "Name": "state", "Values": ["deleting"] }] });
+    let request = DescribeEtcdBackupsRequest {
+        instance_id: id.into(),
+        filters: filter("state", &["deleting"]),
+        ..Default::default()
+    };
     // The request is refused if no snapshot is left, or if the caller may not list them.
-    let left = client.list("DescribeEtcdBackups", &wanted, "Backups", 100).unwrap_or_default();
+    let left = client.list(&request).unwrap_or_default();
     for backup in &left {
-        let [id, name, cause] = [&json!(id), &backup["Name"], &backup["StorageMsg"]].map(text);
+        let (name, cause) = (&backup.name, &backup.storage_msg);
         inform!("warning: snapshot {name} of {id} is still in the storage, and its deletion will be retried: {cause}");
     }
 }

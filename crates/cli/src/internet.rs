@@ -1,13 +1,13 @@
 //! `cetcd internet`: reaching an instance from outside.
 
 use anyhow::Result;
+use cetcd_api::actions::{DescribeEtcdInternetRequest, DisableEtcdInternetRequest, EnableEtcdInternetRequest};
 use clap::Subcommand;
-use serde_json::json;
 
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{say, text},
+    output::{cell, say},
 };
 
 /// A public address of an instance.
@@ -36,14 +36,20 @@ pub enum Internet {
 pub fn run(client: &Client, internet: &Internet) -> Result<()> {
     match internet {
         Internet::Enable { id, allow, wait } => {
-            let parameters = json!({ "InstanceId": id, "AllowedNetworks": allow });
-            change(client, "EnableEtcdInternet", id, &parameters, wait)?;
-            let now = client.call("DescribeEtcdInternet", &json!({ "InstanceId": id }))?;
-            if now["Open"] == true {
-                say!("{}", text(&now["Endpoint"]))?;
+            change(
+                client,
+                id,
+                &EnableEtcdInternetRequest { instance_id: id.into(), allowed_networks: allow.clone() },
+                wait,
+            )?;
+            let now = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
+            if now.open {
+                say!("{}", cell!(now.endpoint))?;
             }
             Ok(())
         }
-        Internet::Disable { id, wait } => change(client, "DisableEtcdInternet", id, &json!({ "InstanceId": id }), wait),
+        Internet::Disable { id, wait } => {
+            change(client, id, &DisableEtcdInternetRequest { instance_id: id.into() }, wait)
+        }
     }
 }

@@ -3,17 +3,22 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
+use cetcd_api::actions::{
+    DescribeEtcdHealthRequest, DescribeEtcdMemberLogRequest, DescribeEtcdMembersRequest, DescribeEtcdMembersResponse,
+    DescribeEtcdMetricsRequest,
+};
+use cetcd_client::Reply;
 use serde_json::{Value, json};
 
 use super::{
     client::Client,
     follow::repeat,
     names,
-    output::{Format, items, print, print_streamed, size, text},
+    output::{Format, cells, items, print, print_items, print_streamed, size, text},
 };
 
 /// The largest page of DescribeEtcdMemberLog.
-const PAGE: usize = 1000;
+const PAGE: u64 = 1000;
 
 /// What `top` shows: the metric, its heading, and what its values are multiplied by for that.
 const USAGE: [(&str, &str, Unit); 5] = [
@@ -83,7 +88,7 @@ pub struct Logs {
 pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
     match command {
         Inspect::Members { id } => {
-            print_members(&client.call("DescribeEtcdMembers", &json!({ "InstanceId": id }))?["Members"], format)
+            print_members(&client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?, format)
         }
         Inspect::Logs(wanted) => logs(client, wanted, format),
         Inspect::Top { id } => top(client, id.as_deref(), format),
@@ -92,37 +97,41 @@ pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
 }
 
 /// Prints what DescribeEtcdMembers answered.
-pub fn print_members(members: &Value, format: Format) -> Result<()> {
-    let row = |member: &Value| {
-        let database = member["DatabaseSize"].as_u64().map_or_else(|| "unknown".to_owned(), size);
-        let of = |field: &str| text(&member[field]);
-        vec![of("Name"), of("Status"), of("Role"), of("Lag"), database, of("Version"), of("Zone")]
-    };
-    print(
+pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format) -> Result<()> {
+    let headings = ["member", "status", "role", "behind", "database", "version", "zone"];
+    print_items(
         format,
-        members,
-        &["member", "status", "role", "behind", "database", "version", "zone"],
-        items(members).iter().map(row).collect(),
+        answer,
+        |f| f.members,
+        headings,
+        |member| {
+            let [name, status, role, lag, version, zone] = cells!(member; name, status, role, lag, version, zone);
+            [name, status, role, lag, member.database_size.map_or_else(|| "unknown".to_owned(), size), version, zone]
+        },
     )
 }
 
 fn logs(client: &Client, logs: &Logs, format: Format) -> Result<()> {
     let (id, only) = names::member(&logs.id, logs.member.as_deref());
-    let mut next: BTreeMap<String, Value> = BTreeMap::new();
+    let mut next: BTreeMap<String, u64> = BTreeMap::new();
     repeat(logs.follow, || {
         let members = match only {
             Some(member) => vec![member.to_owned()],
-            None => items(&client.instance(id)?["Members"]).iter().map(|member| text(&member["Name"])).collect(),
+            None => client.instance(id)?.members.iter().flatten().map(|member| member.name.clone()).collect(),
         };
         for member in members {
-            let from = next.entry(member.clone()).or_default();
-            let limit = if from.is_null() { logs.tail.into() } else { PAGE };
-            let wanted = json!({ "InstanceId": id, "Member": member, "From": from, "Limit": limit });
-            let mut page = client.call("DescribeEtcdMemberLog", &wanted)?;
-            *from = page["Next"].take();
-            for line in items(&page["Lines"]) {
+            let from = next.get(&member).copied();
+            let limit = Some(if from.is_none() { logs.tail.into() } else { PAGE });
+            let page = client.call(&DescribeEtcdMemberLogRequest {
+                instance_id: id.into(),
+                member: member.clone(),
+                from,
+                limit,
+            })?;
+            next.insert(member.clone(), page.next);
+            for line in &page.lines {
                 // A log may quote what a client wrote, which must not steer the terminal.
-                let plain = text(line).replace(char::is_control, " ");
+                let plain = line.replace(char::is_control, " ");
                 let shown = if only.is_some() { plain } else { format!("{member}  {plain}") };
                 print_streamed(format, &json!({ "Member": member, "Line": line }), &shown)?;
             }
@@ -134,15 +143,19 @@ fn logs(client: &Client, logs: &Logs, format: Format) -> Result<()> {
 fn top(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
     let mut all = Vec::new();
     for instance in names::one_or_all(client, id)? {
-        let metrics = USAGE.map(|(metric, ..)| metric);
-        let wanted = json!({ "InstanceId": instance["InstanceId"], "MetricNames": metrics, "Seconds": 600 });
-        let answer = client.call("DescribeEtcdMetrics", &wanted)?;
-        for member in items(&instance["Members"]) {
-            let mut used = json!({ "Name": member["Name"], "InstanceName": instance["Name"] });
-            // What one used before it ended is not what it uses.
-            let is_its = |series: &&Value| series["Member"] == member["Name"] && member["Status"] != "Stopped";
-            for series in items(&answer["Series"]).iter().filter(is_its) {
-                used[text(&series["MetricName"])] = items(&series["Values"]).last().cloned().unwrap_or_default();
+        let answer = client.call(&DescribeEtcdMetricsRequest {
+            instance_id: instance.instance_id.clone(),
+            metric_names: Some(USAGE.map(|(metric, ..)| metric.to_owned()).into()),
+            seconds: Some(600),
+            period: None,
+        })?;
+        let all_series = answer.items(|f| f.series);
+        for member in instance.members.iter().flatten() {
+            let mut used = json!({ "Name": member.name, "InstanceName": instance.name });
+            // The last samples of a stopped member are not its current usage.
+            for series in all_series.iter().filter(|series| series.member == member.name && member.status != "Stopped")
+            {
+                used[&series.metric_name] = items(series.json_of(|f| f.values)).last().cloned().unwrap_or_default();
             }
             all.push(used);
         }
@@ -159,18 +172,18 @@ fn top(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
 }
 
 fn alarms(client: &Client, id: &str, format: Format) -> Result<()> {
-    let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": id }))?;
-    let condition =
-        |kind: &str| items(&health["Conditions"]).iter().find(|one| one["Type"] == kind).unwrap_or(&Value::Null);
+    let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
+    let condition = |kind: &str| health.conditions.iter().flatten().find(|one| one.kind == kind);
     let alarms = [("NOSPACE", "SpaceLeft"), ("CORRUPT", "DataConsistent")].map(|(name, kind)| {
         let of = condition(kind);
-        let state = match of["Holds"].as_bool() {
+        let state = match of.map(|one| one.holds) {
             Some(false) => "raised",
             // Only a quorum answers which alarms there are.
-            Some(true) if condition("Quorum")["Holds"] == true => "clear",
+            Some(true) if condition("Quorum").is_some_and(|quorum| quorum.holds) => "clear",
             _ => "unknown",
         };
-        json!({ "Name": name, "State": state, "Reason": of["Reason"], "Advice": of["Advice"] })
+        let (reason, advice) = of.map(|one| (&one.reason, &one.advice)).unzip();
+        json!({ "Name": name, "State": state, "Reason": reason, "Advice": advice })
     });
     let rows =
         alarms.iter().map(|alarm| ["Name", "State", "Reason", "Advice"].map(|field| text(&alarm[field])).to_vec());

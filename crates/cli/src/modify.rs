@@ -1,8 +1,12 @@
 //! `cetcd modify`: name, description, subnets, limits and compaction.
 
 use anyhow::Result;
+use cetcd_api::{
+    actions::{DescribeEtcdConfigurationRequest, ModifyEtcdAttributeRequest, ModifyEtcdConfigurationRequest},
+    structures::{EtcdAutoCompactionSettings, InstanceConfig},
+    values::AutoCompactionMode,
+};
 use clap::ArgGroup;
-use serde_json::{Value, json};
 
 use super::{
     change::{Wait, change},
@@ -41,25 +45,34 @@ pub struct Modify {
 /// Checks every change, then makes them one after another.
 pub fn run(client: &Client, modify: &Modify) -> Result<()> {
     let Modify { id, name, description, subnets, cpu, memory, keep_history, timeout } = modify;
-    let size = client.call("DescribeEtcdConfiguration", &json!({ "InstanceId": id }))?["Size"].take();
-    let limits = cpu.map(|cpu| json!({ "Cpu": cpu, "Mem": memory, "Size": size }));
-    let compaction = keep_history.as_ref().map(|retention| {
-        let mode = if retention.parse::<u64>().is_ok() { "revision" } else { "periodic" };
-        json!({ "AutoCompactionMode": mode, "AutoCompactionRetention": retention })
+    let size = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?.size;
+    let instance_config = cpu.zip(*memory).map(|(cpu, mem)| InstanceConfig { cpu, mem, size });
+    let auto_compaction_settings = keep_history.as_ref().map(|retention| {
+        let is_count = retention.parse::<u64>().is_ok();
+        EtcdAutoCompactionSettings {
+            auto_compaction_mode: if is_count { AutoCompactionMode::Revision } else { AutoCompactionMode::Periodic },
+            auto_compaction_retention: retention.clone(),
+        }
     });
-    let subnets = Some(subnets).filter(|all| !all.is_empty());
-    let all = [
-        ("ModifyEtcdAttribute", json!({ "Name": name, "Description": description, "SubnetIds": subnets })),
-        ("ModifyEtcdConfiguration", json!({ "InstanceConfig": limits, "AutoCompactionSettings": compaction })),
-    ];
-    let named = |(action, mut parameters): (&'static str, Value)| {
-        let fields = parameters.as_object_mut()?;
-        fields.retain(|_, value| !value.is_null());
-        let is_named = !fields.is_empty();
-        parameters["InstanceId"] = json!(id);
-        is_named.then_some((action, parameters))
-    };
-    let changes: Vec<_> = all.into_iter().filter_map(named).collect();
-    changes.iter().try_for_each(|(action, parameters)| client.check(action, parameters))?;
-    changes.iter().try_for_each(|(action, parameters)| change(client, action, id, parameters, &Wait::at_most(*timeout)))
+    let subnet_ids = (!subnets.is_empty()).then(|| subnets.clone());
+    let attributes =
+        (name.is_some() || description.is_some() || subnet_ids.is_some()).then(|| ModifyEtcdAttributeRequest {
+            instance_id: id.into(),
+            name: name.clone(),
+            description: description.clone(),
+            subnet_ids,
+            ..Default::default()
+        });
+    let configuration =
+        (instance_config.is_some() || auto_compaction_settings.is_some()).then(|| ModifyEtcdConfigurationRequest {
+            instance_id: id.into(),
+            instance_config,
+            auto_compaction_settings,
+            ..Default::default()
+        });
+    attributes.iter().try_for_each(|request| client.check(request))?;
+    configuration.iter().try_for_each(|request| client.check(request))?;
+    let wait = Wait::at_most(*timeout);
+    attributes.iter().try_for_each(|request| change(client, id, request, &wait))?;
+    configuration.iter().try_for_each(|request| change(client, id, request, &wait))
 }

@@ -3,34 +3,38 @@
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail};
+use cetcd_api::{
+    Record,
+    actions::{DeleteEtcdInstanceRequest, DescribeEtcdDeletedInstancesRequest, DescribeEtcdInstancesRequest},
+    structures::{Etcd, Filter},
+};
+use cetcd_client::Reply;
 use cetcd_core::{
     Instance, InstanceId,
     backup::{Outline, Snapshot},
 };
 use cetcd_store::{Store, records};
-use serde_json::{Value, json};
+use serde_json::{Map, Value};
 
-use super::{
-    client::{Client, Error},
-    output::text,
-};
+use super::client::{Client, Error};
 
-/// The largest page of DescribeEtcdInstances.
-const PAGE: usize = 50;
+/// The parameter that names the instance, in every action that is about one.
+pub const INSTANCE_ID: &str = DeleteEtcdInstanceRequest::FIELD.instance_id.name;
 /// The filters of lists whose values are IDs of instances.
 const FILTERS: [&str; 2] = ["resourceId", "instance-id"];
 
 /// Puts the IDs of instances in the place of their names. What no instance is called stays: the service says what it is not.
-pub fn resolve(client: &Client, parameters: &mut Value) -> Result<()> {
-    if let Some(id) = parameters.get_mut("InstanceId") {
+pub fn resolve(client: &Client, parameters: &mut Map<String, Value>) -> Result<()> {
+    let of_list = DescribeEtcdInstancesRequest::FIELD;
+    if let Some(id) = parameters.get_mut(INSTANCE_ID) {
         replace(client, id)?;
     }
-    for id in parameters.get_mut("InstanceIds").and_then(Value::as_array_mut).into_iter().flatten() {
+    for id in parameters.get_mut(of_list.instance_ids.name).and_then(Value::as_array_mut).into_iter().flatten() {
         replace(client, id)?;
     }
-    for filter in parameters.get_mut("Filters").and_then(Value::as_array_mut).into_iter().flatten() {
-        if filter["Name"].as_str().is_some_and(|name| FILTERS.contains(&name)) {
-            for id in filter["Values"].as_array_mut().into_iter().flatten() {
+    for filter in parameters.get_mut(of_list.filters.name).and_then(Value::as_array_mut).into_iter().flatten() {
+        if filter[Filter::FIELD.name.name].as_str().is_some_and(|name| FILTERS.contains(&name)) {
+            for id in filter[Filter::FIELD.values.name].as_array_mut().into_iter().flatten() {
                 replace(client, id)?;
             }
         }
@@ -47,16 +51,20 @@ fn replace(client: &Client, id: &mut Value) -> Result<()> {
         return Ok(());
     }
     let name = name.to_owned();
-    if let Some(found) = remember(client, &name, &instances(client, &json!({}))?)? {
+    if let Some(found) = remember(client, &name, existing(client, &name)?)? {
         *id = found.into();
     }
     Ok(())
 }
 
-/// Binds `name` to the one instance in `all` that has it, for the rest of the command.
-fn remember(client: &Client, name: &str, all: &[Value]) -> Result<Option<String>> {
-    let named = all.iter().filter(|instance| instance["Name"] == name);
-    let id = only(name, named.map(|instance| text(&instance["InstanceId"])).collect())?;
+/// The IDs of the existing instances with this name.
+fn existing(client: &Client, name: &str) -> Result<Vec<String>> {
+    Ok(instances(client)?.iter().filter(|one| one.name == name).map(|one| one.instance_id.clone()).collect())
+}
+
+/// Binds `name` to the only one of `ids`, for the rest of the command.
+fn remember(client: &Client, name: &str, ids: Vec<String>) -> Result<Option<String>> {
+    let id = only(name, ids)?;
     client.names().extend(id.clone().map(|id| (name.to_owned(), id)));
     Ok(id)
 }
@@ -71,11 +79,14 @@ fn only(name: &str, mut ids: Vec<String>) -> Result<Option<String>> {
 
 /// Lets `name` also stand for a deleted instance that has backups, if no existing instance has that name.
 pub fn include_deleted(client: &Client, name: &str) -> Result<()> {
-    if InstanceId::parse(name).is_some() || remember(client, name, &instances(client, &json!({}))?)?.is_some() {
+    if InstanceId::parse(name).is_some() || remember(client, name, existing(client, name)?)?.is_some() {
         return Ok(());
     }
-    match client.list("DescribeEtcdDeletedInstances", &json!({}), "Instances", PAGE) {
-        Ok(deleted) => remember(client, name, &deleted).map(drop),
+    match client.list(&DescribeEtcdDeletedInstancesRequest::default()) {
+        Ok(deleted) => {
+            let named = deleted.iter().filter(|one| one.name.as_deref() == Some(name));
+            remember(client, name, named.map(|one| one.instance_id.clone()).collect()).map(drop)
+        }
         // An older service lacks the action, and a policy may deny it. The command itself reports the unknown name.
         Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { .. })) => Ok(()),
         Err(error) => Err(error),
@@ -113,9 +124,9 @@ pub async fn in_store(store: &dyn Store, name: &str) -> Result<InstanceId> {
     })
 }
 
-/// Every instance that `wanted` describes, from every page.
-pub fn instances(client: &Client, wanted: &Value) -> Result<Vec<Value>> {
-    client.list("DescribeEtcdInstances", wanted, "Etcds", PAGE)
+/// Every instance in the region.
+pub fn instances(client: &Client) -> Result<Vec<Reply<Etcd>>> {
+    client.list(&DescribeEtcdInstancesRequest::default())
 }
 
 /// The instance and the member that are meant: the name of a member names its instance too.
@@ -127,6 +138,6 @@ pub fn member<'a>(id: &'a str, member: Option<&'a str>) -> (&'a str, Option<&'a 
 }
 
 /// The instance that is named; all where none is.
-pub fn one_or_all(client: &Client, id: Option<&str>) -> Result<Vec<Value>> {
-    id.map_or_else(|| instances(client, &json!({})), |id| Ok(vec![client.instance(id)?]))
+pub fn one_or_all(client: &Client, id: Option<&str>) -> Result<Vec<Reply<Etcd>>> {
+    id.map_or_else(|| instances(client), |id| Ok(vec![client.instance(id)?]))
 }

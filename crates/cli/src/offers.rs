@@ -3,6 +3,14 @@
 use std::path::PathBuf;
 
 use anyhow::{Context, Result};
+use cetcd_api::{
+    actions::{
+        DescribeEtcdAvailableVersionsRequest, DescribeEtcdInstancesRequest, DescribeEtcdQuotaRequest,
+        DescribeEtcdSubnetsRequest,
+    },
+    structures::VersionInstance,
+};
+use cetcd_client::Reply;
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::Installer;
 use serde_json::json;
@@ -10,7 +18,7 @@ use serde_json::json;
 use super::{
     Global,
     client::Client,
-    output::{Format, inform, print, text},
+    output::{Format, cells, inform, print, print_items},
 };
 use cetcd_server::{bundle, serve};
 
@@ -46,13 +54,9 @@ enum Bundle {
 /// Prints the versions of etcd that are on offer, were packed or were installed.
 pub fn versions(global: &Global, command: &Versions) -> Result<()> {
     let Some(bundle) = &command.bundle else {
-        return list(
-            &Client::open(global)?,
-            "DescribeEtcdAvailableVersions",
-            "Versions",
-            &["Version", "Remark"],
-            global.output,
-        );
+        let answer = Client::open(global)?.call(&DescribeEtcdAvailableVersionsRequest {})?;
+        let row = |one: &Reply<VersionInstance>| cells!(one; version, remark);
+        return print_items(global.output, &answer, |f| f.versions, ["Version", "Remark"], row);
     };
     global.require_own_files()?;
     let settings = global.settings(command.config.as_deref())?;
@@ -93,24 +97,18 @@ pub fn versions(global: &Global, command: &Versions) -> Result<()> {
 
 /// Prints how many instances the account has in the region, and may have.
 pub fn quota(client: &Client, format: Format) -> Result<()> {
-    let limit = client.call("DescribeEtcdQuota", &json!({}))?["QuotaLimit"].take();
-    let used = client.call("DescribeEtcdInstances", &json!({ "Limit": 1 }))?["TotalCount"].take();
+    let limit = client.call(&DescribeEtcdQuotaRequest {})?.quota_limit;
+    let used = client.call(&DescribeEtcdInstancesRequest { limit: Some(1), ..Default::default() })?.total_count;
     print(
         format,
         &json!({ "Instances": used, "QuotaLimit": limit }),
         &["instances", "limit"],
-        vec![vec![text(&used), text(&limit)]],
+        vec![vec![used.to_string(), limit.to_string()]],
     )
 }
 
 /// Prints the subnets that members can be in.
 pub fn subnets(client: &Client, format: Format) -> Result<()> {
-    list(client, "DescribeEtcdSubnets", "Subnets", &["VpcId", "SubnetId", "Zone"], format)
-}
-
-fn list(client: &Client, action: &str, field: &str, columns: &[&str], format: Format) -> Result<()> {
-    let answer = client.call(action, &json!({}))?;
-    let all = answer[field].as_array().into_iter().flatten();
-    let rows = all.map(|one| columns.iter().map(|column| text(&one[*column])).collect()).collect();
-    print(format, &answer[field], columns, rows)
+    let (answer, headings) = (client.call(&DescribeEtcdSubnetsRequest {})?, ["VpcId", "SubnetId", "Zone"]);
+    print_items(format, &answer, |f| f.subnets, headings, |one| cells!(one; vpc_id, subnet_id, zone))
 }

@@ -3,12 +3,18 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use serde_json::json;
+use cetcd_api::{
+    Action, RequestOf,
+    actions::{
+        CompactEtcdHistoryRequest, DefragmentEtcdMembersRequest, DescribeEtcdHealthRequest, MoveEtcdLeaderRequest,
+        PauseEtcdInstanceRequest, RestartEtcdMembersRequest, ResumeEtcdInstanceRequest,
+    },
+};
 
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{inform, items},
+    output::inform,
 };
 
 /// Between two looks at whether a pause is in force.
@@ -58,25 +64,37 @@ pub struct OnMember {
     wait: Wait,
 }
 
+impl OnMember {
+    /// Sends the request for the instance and the member, and waits.
+    fn run<A: Action, R: RequestOf<A>>(
+        &self,
+        client: &Client,
+        request: impl FnOnce(String, Option<String>) -> R,
+    ) -> Result<()> {
+        let (id, member) = super::names::member(&self.id, self.member.as_deref());
+        change(client, id, &request(id.to_owned(), member.map(str::to_owned)), &self.wait)
+    }
+}
+
 /// Asks for it, and waits for its outcome.
 pub fn run(client: &Client, command: &Operate) -> Result<()> {
-    let on_member = |action, on: &OnMember| {
-        let (id, member) = super::names::member(&on.id, on.member.as_deref());
-        change(client, action, id, &json!({ "InstanceId": id, "Member": member }), &on.wait)
-    };
     match command {
-        Operate::Restart(on) => on_member("RestartEtcdMembers", on),
-        Operate::MoveLeader(on) => on_member("MoveEtcdLeader", on),
-        Operate::Defrag(on) => on_member("DefragmentEtcdMembers", on),
-        Operate::Compact { id, wait } => change(client, "CompactEtcdHistory", id, &json!({ "InstanceId": id }), wait),
+        Operate::Restart(on) => on.run(client, |instance_id, member| RestartEtcdMembersRequest { instance_id, member }),
+        Operate::MoveLeader(on) => on.run(client, |instance_id, member| MoveEtcdLeaderRequest { instance_id, member }),
+        Operate::Defrag(on) => {
+            on.run(client, |instance_id, member| DefragmentEtcdMembersRequest { instance_id, member })
+        }
+        Operate::Compact { id, wait } => {
+            change(client, id, &CompactEtcdHistoryRequest { instance_id: id.into() }, wait)
+        }
         Operate::Pause { id, note } => {
-            client.call("PauseEtcdInstance", &json!({ "InstanceId": id, "Note": note }))?;
+            client.call(&PauseEtcdInstanceRequest { instance_id: id.into(), note: note.clone() })?;
             until_paused(client, id, true)?;
             inform!("Paused automatic repair of {id}. Resume it with `cetcd resume {id}`.");
             Ok(())
         }
         Operate::Resume { id } => {
-            client.call("ResumeEtcdInstance", &json!({ "InstanceId": id }))?;
+            client.call(&ResumeEtcdInstanceRequest { instance_id: id.into() })?;
             until_paused(client, id, false)?;
             inform!("Resumed automatic repair of {id}.");
             Ok(())
@@ -88,9 +106,8 @@ pub fn run(client: &Client, command: &Operate) -> Result<()> {
 fn until_paused(client: &Client, id: &str, is_paused: bool) -> Result<()> {
     let began = Instant::now();
     for poll in 0.. {
-        let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": id }))?;
-        if items(&health["Conditions"]).iter().any(|one| one["Type"] == "Managed" && one["Holds"] == false) == is_paused
-        {
+        let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
+        if health.conditions.iter().flatten().any(|one| one.kind == "Managed" && !one.holds) == is_paused {
             break;
         }
         if poll == 10 {

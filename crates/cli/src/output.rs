@@ -7,6 +7,14 @@ use std::{
 };
 
 use anyhow::Result;
+use cetcd_api::{
+    Field, Record,
+    structures::{
+        AccessKey, Etcd, EtcdCertificate, EtcdEvent, EtcdPrometheus, EtcdSilence, EtcdSubnet, EtcdTaskInfo, GroupInfo,
+        RoleInfo, StrategyInfo, VersionInstance,
+    },
+};
+use cetcd_client::Reply;
 use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, presets::NOTHING};
 use serde_json::Value;
@@ -73,7 +81,26 @@ macro_rules! inform {
     ($($text:tt)*) => { $crate::output::note(format_args!($($text)*)) };
 }
 
-pub(crate) use {inform, say};
+/// The named fields of a [`Reply`] as an array of texts, as the server sent them. A missing or null field is empty.
+macro_rules! cells {
+    ($reply:expr; $($field:ident),+) => { [$($crate::output::text($reply.json_of(|f| f.$field))),+] };
+}
+
+/// One field as [`cells`] gives it.
+macro_rules! cell {
+    ($reply:ident . $field:ident) => {
+        $crate::output::text($reply.json_of(|f| f.$field))
+    };
+}
+
+/// The named fields of a [`Reply`] as an array of pairs: the name on the wire, and the JSON that the server sent.
+macro_rules! pick {
+    ($reply:ident; $($field:ident),+) => {
+        [$(($reply.name_of(|f| f.$field), $reply.json_of(|f| f.$field).clone())),+]
+    };
+}
+
+pub(crate) use {cell, cells, inform, pick, say};
 
 /// How data is printed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -95,6 +122,28 @@ pub fn print(format: Format, data: &Value, headings: &[&str], rows: Vec<Vec<Stri
         Format::Json | Format::Yaml | Format::Name => print_data(format, data)?,
     }
     Ok(())
+}
+
+/// Prints a list of a response as it is for programs, or one `row` for each item for people.
+pub fn print_items<T: Record, L: cetcd_client::List, const N: usize>(
+    format: Format,
+    reply: &Reply<T>,
+    field: impl Fn(T::Fields) -> Field<T, L>,
+    headings: [&str; N],
+    row: impl Fn(&Reply<L::Item>) -> [String; N],
+) -> Result<()> {
+    let rows = reply.items(&field).iter().map(|item| row(item).into()).collect();
+    print(format, reply.json_of(field), &headings, rows)
+}
+
+/// Prints items as they are for programs, or one `row` for each for people.
+pub fn print_all<T, const N: usize>(
+    format: Format,
+    all: &[Reply<T>],
+    headings: [&str; N],
+    row: impl Fn(&Reply<T>) -> [String; N],
+) -> Result<()> {
+    print(format, &serde_json::to_value(all)?, &headings, all.iter().map(|item| row(item).into()).collect())
 }
 
 /// Prints `data` for programs.
@@ -166,27 +215,30 @@ pub fn print_streamed(format: Format, data: &Value, line: &str) -> Result<()> {
 fn names(data: &Value) -> Vec<String> {
     // The first that a thing has. What belongs to an instance may name that too.
     const FIELDS: [&str; 16] = [
-        "TaskID",
-        "SilenceId",
-        "EventId",
-        "PrometheusId",
-        "SerialNumber",
+        EtcdTaskInfo::FIELD.task_id.name,
+        EtcdSilence::FIELD.silence_id.name,
+        EtcdEvent::FIELD.event_id.name,
+        EtcdPrometheus::FIELD.prometheus_id.name,
+        EtcdCertificate::FIELD.serial_number.name,
         "SecretId",
-        "AccessKeyId",
-        "PolicyName",
-        "GroupName",
-        "RoleName",
+        AccessKey::FIELD.access_key_id.name,
+        StrategyInfo::FIELD.policy_name.name,
+        GroupInfo::FIELD.group_name.name,
+        RoleInfo::FIELD.role_name.name,
         "Instance",
-        "Name",
-        "InstanceId",
-        "SubnetId",
-        "Version",
+        Etcd::FIELD.name.name,
+        INSTANCE_ID,
+        EtcdSubnet::FIELD.subnet_id.name,
+        VersionInstance::FIELD.version.name,
         "Account",
     ];
+    const INSTANCE_ID: &str = Etcd::FIELD.instance_id.name;
     match data {
         Value::Array(all) => all.iter().flat_map(names).collect(),
         // The name of an instance need not be unique.
-        Value::Object(one) if one.contains_key("VpcId") && one.contains_key("InstanceId") => names(&one["InstanceId"]),
+        Value::Object(one) if one.contains_key(Etcd::FIELD.vpc_id.name) && one.contains_key(INSTANCE_ID) => {
+            names(&one[INSTANCE_ID])
+        }
         Value::Object(one) => FIELDS.iter().find_map(|field| one.get(*field)).map(names).unwrap_or_default(),
         Value::Null => Vec::new(),
         other => vec![text(other)],

@@ -1,12 +1,19 @@
 //! `cetcd policy`: when an instance is backed up and what is kept.
 
 use anyhow::{Result, bail};
+use cetcd_api::{
+    actions::{
+        CreateEtcdSnapshotPolicyRequest, DeleteEtcdSnapshotPolicyRequest, ModifyEtcdSnapshotPolicyRequest,
+        ModifyEtcdSnapshotRetentionRequest,
+    },
+    structures::{EtcdBackupPolicy, EtcdBackupSettings},
+};
 use clap::Subcommand;
-use serde_json::{Value, json};
 
 use super::{
     client::Client,
-    output::{Format, inform, print, text},
+    output::{Format, cells, inform, print_items},
+    snapshot::backup_overview,
 };
 
 /// Policies that take backups.
@@ -68,21 +75,29 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
     match command {
         Policies::List { id } => list(client, id, format),
         Policies::Create(settings) => {
-            let hourly = json!({ "BackupInterval": 3600, "MaxBackupCount": 24 });
-            client.call("CreateEtcdSnapshotPolicy", &published(settings, hourly))?;
+            let backup_settings = Some(backup_settings(settings, 3600, 24));
+            let (instance_id, snapshot_policy_name) = (settings.id.clone(), settings.name.clone());
+            client.call(&CreateEtcdSnapshotPolicyRequest { instance_id, snapshot_policy_name, backup_settings })?;
             retention(client, settings)?;
             inform!("{}: created policy {}", settings.id, settings.name);
             Ok(())
         }
         Policies::Modify(settings) => {
-            let wanted = published(settings, present(client, settings)?);
-            client.call("ModifyEtcdSnapshotPolicy", &wanted)?;
+            let present = present(client, settings)?;
+            client.call(&ModifyEtcdSnapshotPolicyRequest {
+                instance_id: settings.id.clone(),
+                snapshot_policy_name: settings.name.clone(),
+                backup_settings: backup_settings(settings, present.backup_interval, present.max_backup_count),
+            })?;
             retention(client, settings)?;
             inform!("{}: updated policy {}", settings.id, settings.name);
             Ok(())
         }
         Policies::Delete { id, name } => {
-            client.call("DeleteEtcdSnapshotPolicy", &json!({ "InstanceId": id, "SnapshotPolicyName": name }))?;
+            client.call(&DeleteEtcdSnapshotPolicyRequest {
+                instance_id: id.into(),
+                snapshot_policy_name: name.clone(),
+            })?;
             inform!("{id}: deleted policy {name}. Its snapshots were kept.");
             Ok(())
         }
@@ -90,10 +105,9 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
 }
 
 /// How the policy is now: the published action takes interval and count together.
-fn present(client: &Client, settings: &Settings) -> Result<Value> {
-    let answer = client.call("DescribeEtcdBackups", &json!({ "InstanceId": settings.id, "Limit": 1 }))?;
-    let mut policies = answer["Policies"].as_array().into_iter().flatten();
-    let Some(policy) = policies.find(|policy| policy["Name"] == settings.name.as_str()) else {
+fn present(client: &Client, settings: &Settings) -> Result<EtcdBackupPolicy> {
+    let answer = backup_overview(client, &settings.id)?;
+    let Some(policy) = answer.policies.iter().find(|policy| policy.name == settings.name) else {
         bail!(
             "{} has no policy {}. List its policies with `cetcd policy list {}`",
             settings.id,
@@ -101,21 +115,20 @@ fn present(client: &Client, settings: &Settings) -> Result<Value> {
             settings.id
         )
     };
-    Ok(json!({ "BackupInterval": policy["BackupInterval"], "MaxBackupCount": policy["MaxBackupCount"] }))
+    Ok(policy.clone())
 }
 
-fn published(settings: &Settings, mut backup: Value) -> Value {
-    let password = std::env::var("CETCD_SNAPSHOT_PASSWORD").ok().filter(|_| settings.user.is_some());
-    let texts = [("User", &settings.user), ("Password", &password), ("CosBucketName", &settings.bucket)];
-    for (name, number) in [("BackupInterval", settings.interval), ("MaxBackupCount", settings.keep)] {
-        if let Some(number) = number {
-            backup[name] = json!(number);
-        }
+/// `interval` and `keep` apply if the options are omitted.
+fn backup_settings(settings: &Settings, interval: u64, keep: u64) -> EtcdBackupSettings {
+    // The service refuses a number that is out of range.
+    let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
+    EtcdBackupSettings {
+        backup_interval: signed(settings.interval.unwrap_or(interval)),
+        max_backup_count: signed(settings.keep.unwrap_or(keep)),
+        user: settings.user.clone(),
+        password: std::env::var("CETCD_SNAPSHOT_PASSWORD").ok().filter(|_| settings.user.is_some()),
+        cos_bucket_name: settings.bucket.clone(),
     }
-    for (name, text) in texts.into_iter().filter(|(_, text)| text.is_some()) {
-        backup[name] = json!(text);
-    }
-    json!({ "InstanceId": settings.id, "SnapshotPolicyName": settings.name, "BackupSettings": backup })
 }
 
 fn has_retention(settings: &Settings) -> bool {
@@ -125,34 +138,29 @@ fn has_retention(settings: &Settings) -> bool {
 /// What the published structure has no place for.
 fn retention(client: &Client, settings: &Settings) -> Result<()> {
     if has_retention(settings) {
-        let wanted = json!({
-            "InstanceId": settings.id,
-            "SnapshotPolicyName": settings.name,
-            "KeepHourly": settings.keep_hourly,
-            "KeepDaily": settings.keep_daily,
-            "KeepWeekly": settings.keep_weekly,
-            "ProveEvery": settings.prove_every,
-        });
-        client.call("ModifyEtcdSnapshotRetention", &wanted)?;
+        client.call(&ModifyEtcdSnapshotRetentionRequest {
+            instance_id: settings.id.clone(),
+            snapshot_policy_name: settings.name.clone(),
+            keep_hourly: settings.keep_hourly,
+            keep_daily: settings.keep_daily,
+            keep_weekly: settings.keep_weekly,
+            prove_every: settings.prove_every,
+        })?;
     }
     Ok(())
 }
 
 fn list(client: &Client, id: &str, format: Format) -> Result<()> {
-    let answer = client.call("DescribeEtcdBackups", &json!({ "InstanceId": id, "Limit": 1 }))?;
-    let fields = [
-        "Name",
-        "BackupInterval",
-        "MaxBackupCount",
-        "KeepHourly",
-        "KeepDaily",
-        "KeepWeekly",
-        "ProveEvery",
-        "LastSlot",
-        "NextSlot",
-    ];
-    let policies = answer["Policies"].as_array().into_iter().flatten();
-    let rows = policies.map(|policy| fields.map(|field| text(&policy[field])).to_vec()).collect();
+    let answer = backup_overview(client, id)?;
     let headings = ["name", "every s", "kept", "hourly", "daily", "weekly", "prove every", "last", "next"];
-    print(format, &answer["Policies"], &headings, rows)
+    print_items(
+        format,
+        &answer,
+        |f| f.policies,
+        headings,
+        |policy| {
+            cells!(policy; name, backup_interval, max_backup_count, keep_hourly, keep_daily, keep_weekly, prove_every,
+            last_slot, next_slot)
+        },
+    )
 }

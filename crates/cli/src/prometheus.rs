@@ -6,15 +6,22 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail};
+use cetcd_api::{
+    Record,
+    actions::{
+        DeleteEtcdPrometheusRequest, DescribeEtcdPrometheusAccessRequest, DescribeEtcdPrometheusAccessResponse,
+        DescribeEtcdPrometheusRequest, ModifyEtcdConfigurationRequest,
+    },
+    structures::{EtcdMonitorSettings, EtcdPrometheus, PrometheusCreationParam},
+};
 use cetcd_prometheus::assets::{Asset, DASHBOARDS, RULES};
 use clap::Subcommand;
-use serde_json::{Value, json};
 
 use super::{
     Global,
     change::{Wait, change},
-    client::{Client, Error},
-    output::{Format, inform, print, print_data, say, text},
+    client::{Client, not_found},
+    output::{Format, cells, inform, pick, print_data, print_items, say, text},
 };
 
 /// Prometheus instances.
@@ -85,79 +92,107 @@ pub fn run(global: &Global, command: &Prometheus) -> Result<()> {
         Prometheus::List => list(client, global.output),
         Prometheus::Get { id } => get(client, id, global.output),
         Prometheus::Attach { id, prometheus: Some(prometheus), wait, .. } => {
-            configure(client, id, &json!({ "ExistedPrometheusInstanceId": prometheus }), wait)
+            configure(client, id, existing(prometheus), wait)
         }
         Prometheus::Attach { id, prometheus: None, new, retention, grafana_user, grafana_password_env, wait } => {
             let password = std::env::var(grafana_password_env).ok().filter(|text| !text.is_empty());
             let password = password.with_context(|| {
                 format!("set {grafana_password_env} to the password of the Grafana user {grafana_user}")
             })?;
-            let wanted = json!({
-                "SubnetId": new,
-                "DataRetention": retention,
-                "GrafanaUserName": grafana_user,
-                "GrafanaPassword": password,
-            });
-            configure(client, id, &json!({ "PrometheusCreationParam": wanted }), wait)
+            let new = PrometheusCreationParam {
+                subnet_id: new.clone().unwrap_or_default(),
+                data_retention: (*retention).into(),
+                grafana_user_name: grafana_user.clone(),
+                grafana_password: password,
+            };
+            configure(
+                client,
+                id,
+                EtcdMonitorSettings { prometheus_creation_param: Some(new), ..Default::default() },
+                wait,
+            )
         }
-        Prometheus::Detach { id, wait } => configure(client, id, &json!({ "ExistedPrometheusInstanceId": "" }), wait),
+        Prometheus::Detach { id, wait } => configure(client, id, existing(""), wait),
         Prometheus::Delete { id } => delete(client, id),
         Prometheus::Dashboards { .. } => Ok(()),
     }
 }
 
-fn configure(client: &Client, id: &str, settings: &Value, wait: &Wait) -> Result<()> {
-    let parameters = json!({ "InstanceId": id, "MonitorSettings": settings });
-    change(client, "ModifyEtcdConfiguration", id, &parameters, wait)
+/// The settings that select an existing Prometheus instance. An empty ID detaches the current one.
+fn existing(prometheus: &str) -> EtcdMonitorSettings {
+    EtcdMonitorSettings { existed_prometheus_instance_id: Some(prometheus.to_owned()), ..Default::default() }
+}
+
+fn configure(client: &Client, id: &str, settings: EtcdMonitorSettings, wait: &Wait) -> Result<()> {
+    change(
+        client,
+        id,
+        &ModifyEtcdConfigurationRequest {
+            instance_id: id.into(),
+            monitor_settings: Some(settings),
+            ..Default::default()
+        },
+        wait,
+    )
 }
 
 fn list(client: &Client, format: Format) -> Result<()> {
-    let answer = client.call("DescribeEtcdPrometheus", &json!({}))?;
-    let rows = answer["Prometheus"].as_array().into_iter().flatten().map(|one| {
-        let watched = one["Watched"].as_array().into_iter().flatten();
-        let watched: Vec<String> = watched.map(|watched| text(&watched["InstanceId"])).collect();
-        let fields = ["PrometheusId", "Status", "Url", "DataRetention"].map(|field| text(&one[field]));
-        fields.into_iter().chain([watched.join(", ")]).collect()
-    });
-    let rows = rows.collect();
-    print(format, &answer["Prometheus"], &["id", "status", "url", "days kept", "watches"], rows)
+    let answer = client.call(&DescribeEtcdPrometheusRequest::default())?;
+    print_items(
+        format,
+        &answer,
+        |f| f.prometheus,
+        ["id", "status", "url", "days kept", "watches"],
+        |one| {
+            let [id, status, url, days] = cells!(one; prometheus_id, status, url, data_retention);
+            let watched: Vec<&str> = one.watched.iter().flatten().map(|watched| watched.instance_id.as_str()).collect();
+            [id, status, url, days, watched.join(", ")]
+        },
+    )
 }
 
 fn get(client: &Client, id: &str, format: Format) -> Result<()> {
-    let answer = client.call("DescribeEtcdPrometheus", &json!({ "PrometheusIds": [id] }))?;
-    let Some(mut found) = answer["Prometheus"].get(0).cloned() else {
-        return Err(Error::Refused {
-            code: "ResourceNotFound".to_owned(),
-            message: format!("Prometheus instance {id} does not exist. List them with `cetcd prometheus list`"),
-            request_id: text(&answer["RequestId"]),
-        }
-        .into());
+    let answer = client.call(&DescribeEtcdPrometheusRequest { prometheus_ids: Some(vec![id.into()]) })?;
+    let Some(found) = answer.items(|f| f.prometheus).into_iter().next() else {
+        let message = format!("Prometheus instance {id} does not exist. List them with `cetcd prometheus list`");
+        return Err(not_found(message, answer.request_id()));
     };
-    if found["External"] == false && !found["Url"].is_null() {
-        let access = client.call("DescribeEtcdPrometheusAccess", &json!({ "PrometheusId": id }))?;
-        for field in ["User", "Password", "GrafanaUserName"] {
-            found[field] = access[field].clone();
+    let mut data = found.json().clone();
+    if !found.external && found.url.is_some() {
+        let access = client.call(&DescribeEtcdPrometheusAccessRequest { prometheus_id: id.into() })?;
+        for (name, value) in pick!(access; user, password, grafana_user_name) {
+            data[name] = value;
         }
     }
     if format != Format::Table {
-        return print_data(format, &found);
+        return print_data(format, &data);
     }
-    let fields = ["PrometheusId", "Status", "Reason", "Url", "User", "Password", "GrafanaUrl", "GrafanaUserName"];
-    for field in fields.into_iter().chain(["SubnetId", "DataRetention"]) {
-        say!("{field:20}{}", text(&found[field]))?;
+    let (own, login) = (EtcdPrometheus::FIELD, DescribeEtcdPrometheusAccessResponse::FIELD);
+    for name in [
+        own.prometheus_id.name,
+        own.status.name,
+        own.reason.name,
+        own.url.name,
+        login.user.name,
+        login.password.name,
+        own.grafana_url.name,
+        login.grafana_user_name.name,
+        own.subnet_id.name,
+        own.data_retention.name,
+    ] {
+        say!("{name:20}{}", text(&data[name]))?;
     }
     say!("")?;
-    let rows = found["Watched"].as_array().into_iter().flatten();
-    let rows = rows.map(|one| ["InstanceId", "Members", "Read", "Reason"].map(|field| text(&one[field])).to_vec());
-    print(format, &found, &["watches", "members", "read", "reason"], rows.collect())
+    let headings = ["watches", "members", "read", "reason"];
+    print_items(format, &found, |f| f.watched, headings, |one| cells!(one; instance_id, members, read, reason))
 }
 
 fn delete(client: &Client, id: &str) -> Result<()> {
-    client.call("DeleteEtcdPrometheus", &json!({ "PrometheusId": id }))?;
+    client.call(&DeleteEtcdPrometheusRequest { prometheus_id: id.into() })?;
     let began = Instant::now();
     loop {
-        let answer = client.call("DescribeEtcdPrometheus", &json!({ "PrometheusIds": [id] }))?;
-        if answer["Prometheus"].as_array().is_none_or(Vec::is_empty) {
+        let answer = client.call(&DescribeEtcdPrometheusRequest { prometheus_ids: Some(vec![id.into()]) })?;
+        if answer.prometheus.as_ref().is_none_or(Vec::is_empty) {
             inform!("Deleted {id} in {:.1} s", began.elapsed().as_secs_f64());
             return Ok(());
         }

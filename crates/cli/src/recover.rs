@@ -1,13 +1,19 @@
 //! `cetcd recover`: going on without a quorum; and `cetcd protect`.
 
 use anyhow::{Result, bail};
-use serde_json::{Value, json};
+use cetcd_api::{
+    actions::{
+        DisableEtcdInstanceDeletionProtectionRequest, EnableEtcdInstanceDeletionProtectionRequest,
+        RecoverEtcdInstanceRequest,
+    },
+    structures::EtcdSurvivor,
+};
 
 use super::{
     Global,
     change::{Wait, change},
     client::Client,
-    output::{inform, print, text},
+    output::{cells, inform, print},
 };
 
 /// Lets a cluster that has lost its quorum for good continue with the best of its survivors.
@@ -31,29 +37,29 @@ pub struct Protect {
 
 /// Says what would be kept, and does it where that was asked for.
 pub fn recover(client: &Client, recover: &Recover, global: &Global) -> Result<()> {
-    let report = client.call("RecoverEtcdInstance", &json!({ "InstanceId": recover.id, "DryRun": true }))?;
-    let fields = ["Member", "Revision", "CompleteUntil", "Chosen"];
-    let survivors = report["Survivors"].as_array().cloned().unwrap_or_default();
-    let rows = survivors.iter().map(|survivor| fields.map(|field| text(&survivor[field])).to_vec()).collect();
-    print(global.output, &report, &["survivor", "revision", "complete until", "chosen"], rows)?;
-    if report["Recoverable"] != true {
-        bail!("cannot recover {}: {}", recover.id, text(&report["Reason"]));
+    let request = |dry_run| RecoverEtcdInstanceRequest { instance_id: recover.id.clone(), dry_run };
+    let report = client.call(&request(Some(true)))?;
+    let survivors = report.items(|f| f.survivors);
+    let rows = survivors.iter().map(|one| cells!(one; member, revision, complete_until, chosen).into()).collect();
+    print(global.output, report.json(), &["survivor", "revision", "complete until", "chosen"], rows)?;
+    if !report.recoverable {
+        bail!("cannot recover {}: {}", recover.id, report.reason);
     }
-    inform!("{}", text(&report["Reason"]));
-    if let Some(kept) = survivors.iter().find(|survivor| survivor["Chosen"] == true) {
+    inform!("{}", report.reason);
+    if let Some(kept) = survivors.iter().find(|survivor| survivor.chosen) {
         inform!("\n{}", consequences(kept));
     }
     if !global.yes {
         inform!("Nothing was changed. To recover, run `cetcd recover {} --yes`.", recover.id);
         return Ok(());
     }
-    change(client, "RecoverEtcdInstance", &recover.id, &json!({ "InstanceId": recover.id }), &recover.wait)
+    change(client, &recover.id, &request(None), &recover.wait)
 }
 
 /// States which member a recovery keeps and which writes it may lose.
-fn consequences(kept: &Value) -> String {
-    let [member, revision] = ["Member", "Revision"].map(|field| text(&kept[field]));
-    let at_risk = match kept["CompleteUntil"].as_str() {
+fn consequences(kept: &EtcdSurvivor) -> String {
+    let EtcdSurvivor { member, revision, complete_until, .. } = kept;
+    let at_risk = match complete_until {
         Some(time) => format!("Writes acknowledged after {time}"),
         None => "The most recent writes".to_owned(),
     };
@@ -65,9 +71,12 @@ fn consequences(kept: &Value) -> String {
 
 /// Turns the protection on or off.
 pub fn protect(client: &Client, protect: &Protect) -> Result<()> {
-    let action =
-        if protect.off { "DisableEtcdInstanceDeletionProtection" } else { "EnableEtcdInstanceDeletionProtection" };
-    client.call(action, &json!({ "InstanceId": protect.id }))?;
+    let instance_id = protect.id.clone();
+    if protect.off {
+        client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id })?;
+    } else {
+        client.call(&EnableEtcdInstanceDeletionProtectionRequest { instance_id })?;
+    }
     inform!("Deletion protection of {} is {}.", protect.id, if protect.off { "off" } else { "on" });
     Ok(())
 }
@@ -78,13 +87,14 @@ mod tests {
 
     #[test]
     fn recovery_names_the_kept_member_and_the_writes_at_risk() {
-        let known = consequences(&json!({ "Member": "etcd-0", "Revision": 11, "CompleteUntil": "12:01:19" }));
+        let kept = EtcdSurvivor { member: "etcd-0".to_owned(), revision: 11, ..Default::default() };
+        let known = consequences(&EtcdSurvivor { complete_until: Some("12:01:19".to_owned()), ..kept.clone() });
         assert!(
             known.starts_with("etcd-0 will be kept. The cluster restarts from its data at revision 11,"),
             "{known}"
         );
         assert!(known.ends_with("Writes acknowledged after 12:01:19 may be lost."), "{known}");
-        let unknown = consequences(&json!({ "Member": "etcd-0", "Revision": 11 }));
+        let unknown = consequences(&kept);
         assert!(unknown.ends_with("The most recent writes may be lost."), "{unknown}");
     }
 }

@@ -3,6 +3,14 @@
 use std::path::PathBuf;
 
 use anyhow::Result;
+use cetcd_api::{
+    Action, Class, RequestOf,
+    actions::{
+        DescribeEtcdBackupsRequest, DescribeEtcdConfigurationRequest, DescribeEtcdEventsRequest,
+        DescribeEtcdHealthRequest, DescribeEtcdMemberLogRequest, DescribeEtcdMembersRequest,
+        DescribeEtcdMetricsRequest, DescribeEtcdSnapshotPoliciesRequest,
+    },
+};
 use serde_json::{Value, json};
 
 use super::{
@@ -11,19 +19,9 @@ use super::{
     client::Client,
     doctor::{self, Doctor},
     names,
-    output::{inform, items, print, text},
+    output::{inform, print},
 };
 use cetcd_server::bundle::Archive;
-
-/// The files about each instance, and the actions that answer them. None of those shows a secret.
-const PARTS: [(&str, &str); 6] = [
-    ("health", "DescribeEtcdHealth"),
-    ("members", "DescribeEtcdMembers"),
-    ("configuration", "DescribeEtcdConfiguration"),
-    ("backups", "DescribeEtcdBackups"),
-    ("policies", "DescribeEtcdSnapshotPolicies"),
-    ("metrics", "DescribeEtcdMetrics"),
-];
 
 /// Writes a support bundle.
 #[derive(Debug, clap::Args)]
@@ -58,17 +56,33 @@ pub fn run(global: &Global, report: &Report) -> Result<()> {
         Ok((instances, client)) => {
             add("instances", Ok(json!(instances)))?;
             for instance in &instances {
-                let id = text(&instance["InstanceId"]);
+                let id = &instance.instance_id;
                 inform!("Collecting {id}");
-                let about = json!({ "InstanceId": id });
-                for (name, action) in PARTS {
-                    add(&format!("{id}/{name}"), client.call(action, &about))?;
-                }
-                add(&format!("{id}/events"), client.pages("DescribeEtcdEvents", &about, "Events", 100))?;
-                add(&format!("{id}/tasks"), tasks(&client, &id).map(Value::from))?;
-                for member in items(&instance["Members"]).iter().filter(|_| report.logs) {
-                    let wanted = json!({ "InstanceId": id, "Member": member["Name"], "Limit": 1000 });
-                    add(&format!("{id}/log-{}", text(&member["Name"])), client.call("DescribeEtcdMemberLog", &wanted))?;
+                let mut add = |name: &str, part| add(&format!("{id}/{name}"), part);
+                add("health", read(&client, &DescribeEtcdHealthRequest { instance_id: id.into() }))?;
+                add("members", read(&client, &DescribeEtcdMembersRequest { instance_id: id.into() }))?;
+                add("configuration", read(&client, &DescribeEtcdConfigurationRequest { instance_id: id.into() }))?;
+                add(
+                    "backups",
+                    read(&client, &DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() }),
+                )?;
+                add("policies", read(&client, &DescribeEtcdSnapshotPoliciesRequest { instance_id: id.into() }))?;
+                add(
+                    "metrics",
+                    read(&client, &DescribeEtcdMetricsRequest { instance_id: id.into(), ..Default::default() }),
+                )?;
+                let events = client.pages(&DescribeEtcdEventsRequest { instance_id: id.into(), ..Default::default() });
+                add("events", events.map(|events| json!(events)))?;
+                add("tasks", tasks(&client, id).map(|tasks| json!(tasks)))?;
+                for member in instance.members.iter().flatten().filter(|_| report.logs) {
+                    let request = DescribeEtcdMemberLogRequest {
+                        instance_id: id.into(),
+                        member: member.name.clone(),
+                        from: None,
+                        limit: Some(1000),
+                    };
+                    // Logs may contain key names, so only `--logs` includes them.
+                    add(&format!("log-{}", member.name), client.call(&request).map(|log| json!(log)))?;
                 }
             }
         }
@@ -80,14 +94,8 @@ pub fn run(global: &Global, report: &Report) -> Result<()> {
     print(global.output, &json!({ "Name": file }), &["report"], vec![vec![file]])
 }
 
-#[cfg(test)]
-mod tests {
-    use cetcd_api::Class;
-
-    #[test]
-    fn it_asks_for_no_secret() {
-        for (_, action) in super::PARTS {
-            assert_eq!(cetcd_api::find(action).map(|info| info.class), Some(Class::Read), "{action}");
-        }
-    }
+/// Calls an action for the bundle. The build fails if the action may return a secret.
+fn read<A: Action>(client: &Client, request: &impl RequestOf<A>) -> Result<Value> {
+    const { assert!(matches!(A::INFO.class, Class::Read), "a support bundle must not contain secrets") };
+    Ok(client.call(request)?.json().clone())
 }

@@ -3,21 +3,22 @@
 mod all;
 
 use anyhow::{Context, Result, bail};
+use cetcd_api::{
+    actions::{
+        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, RestoreEtcdSnapshotRequest, ScanEtcdBackupsRequest,
+    },
+    structures::{EtcdBackup, EtcdRestoreTarget},
+};
 use clap::ArgGroup;
-use serde_json::{Value, json};
 
 use super::{
     Global, change,
-    client::{Client, Error},
+    client::{Client, Error, filter},
     names,
-    output::{Format, inform, items, say, text},
-    snapshot::show,
+    output::{Format, inform, say},
+    snapshot::{backup_overview, show},
     stored,
 };
-
-const ACTION: &str = "RestoreEtcdSnapshot";
-/// The largest page of DescribeEtcdBackups.
-const PAGE: usize = 100;
 
 /// Restores a snapshot.
 #[derive(Debug, clap::Args)]
@@ -91,10 +92,11 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             inform!("{id}: the newest good snapshot is {name}");
         }
         let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
-        let restored = text(&here.call(ACTION, &parameters(wanted, id, &name))?["InstanceId"]);
-        let of_it = json!({ "InstanceId": restored, "Limit": 1 });
+        let restored = here.call(&request(wanted, id, &name))?.instance_id.clone();
         let outcome = change::wait_with_bar(there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {
-            show(bar, &there.call("DescribeEtcdBackups", &of_it)?["Restoring"]);
+            if let Some(transfer) = &backup_overview(there, &restored)?.restoring {
+                show(bar, transfer.transferred_bytes, transfer.expected_bytes);
+            }
             Ok(())
         });
         match outcome {
@@ -103,7 +105,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
                 inform!("{error:#}\n{id}: trying an older snapshot");
                 if wanted.new.is_some() {
                     // This command created it a moment ago, and it never got any data.
-                    there.confirmed().call("DeleteEtcdInstance", &json!({ "InstanceId": restored }))?;
+                    there.confirmed().call(&DeleteEtcdInstanceRequest { instance_id: restored })?;
                 }
                 tried.push(name);
             }
@@ -112,35 +114,32 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     }
 }
 
-fn parameters(wanted: &Restore, id: &str, name: &str) -> Value {
-    let mut parameters = json!({ "InstanceId": id, "SnapshotName": name });
-    let Some(new) = &wanted.new else {
-        parameters["SkipBackup"] = json!(wanted.skip_backup);
-        return parameters;
-    };
-    let fields = [
-        ("Name", json!(new)),
-        ("Region", json!(wanted.into_region)),
-        ("Size", json!(wanted.size)),
-        ("EtcdVersion", json!(wanted.version)),
-        ("VpcId", json!(wanted.vpc)),
-        ("ServiceSubnetId", json!(wanted.subnets.first())),
-        ("SubnetIds", json!(Some(&wanted.subnets).filter(|all| !all.is_empty()))),
-    ];
-    parameters["NewInstance"] = fields.into_iter().filter(|(_, value)| !value.is_null()).collect();
-    parameters
+fn request(wanted: &Restore, id: &str, name: &str) -> RestoreEtcdSnapshotRequest {
+    let new_instance = wanted.new.as_ref().map(|new| EtcdRestoreTarget {
+        name: new.clone(),
+        region: wanted.into_region.clone(),
+        size: wanted.size,
+        etcd_version: wanted.version.clone(),
+        vpc_id: wanted.vpc.clone(),
+        service_subnet_id: wanted.subnets.first().cloned(),
+        subnet_ids: (!wanted.subnets.is_empty()).then(|| wanted.subnets.clone()),
+        ..Default::default()
+    });
+    let skip_backup = new_instance.is_none().then_some(wanted.skip_backup);
+    RestoreEtcdSnapshotRequest { instance_id: id.into(), snapshot_name: name.into(), new_instance, skip_backup }
 }
 
 /// Registers snapshots that are newer than the service's records, so that the newest one is not overlooked. A dry run
 /// registers nothing, and returns the name of such a snapshot instead.
 fn scan(client: &Client, id: &str) -> Result<Option<String>> {
     let is_dry_run = client.is_dry_run();
-    match client.without_dry_run().call("ScanEtcdBackups", &json!({ "InstanceId": id, "ListOnly": is_dry_run })) {
+    match client.without_dry_run().call(&ScanEtcdBackupsRequest { instance_id: id.into(), list_only: Some(is_dry_run) })
+    {
         Ok(answer) => {
-            for reason in items(&answer["Unreadable"]) {
-                inform!("warning: {id} may have newer snapshots in a bucket that cannot be listed: {}", text(reason));
+            for reason in &answer.unreadable {
+                inform!("warning: {id} may have newer snapshots in a bucket that cannot be listed: {reason}");
             }
-            Ok(answer["Newest"].as_str().filter(|_| is_dry_run).map(str::to_owned))
+            Ok(answer.newest.clone().filter(|_| is_dry_run))
         }
         Err(error) => match error.downcast_ref() {
             // A deleted instance gets no new snapshots.
@@ -150,27 +149,28 @@ fn scan(client: &Client, id: &str) -> Result<Option<String>> {
     }
 }
 
-fn is_good(backup: &Value) -> bool {
-    backup["State"] == "done" && backup["ProofState"] != "failed"
+fn is_good(backup: &EtcdBackup) -> bool {
+    backup.state == "done" && backup.proof_state != "failed"
 }
 
 /// Whether the service now lists the snapshot as damaged, missing or deleted.
 fn has_gone_bad(client: &Client, id: &str, name: &str) -> bool {
-    let named = json!({ "InstanceId": id, "Filters": [{ "Name": "name", "Values": [name] }] });
-    client.call("DescribeEtcdBackups", &named).is_ok_and(|answer| !items(&answer["Backups"]).iter().any(is_good))
+    let named =
+        DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
+    client.call(&named).is_ok_and(|answer| !answer.backups.iter().any(is_good))
 }
 
 /// The name of the newest good snapshot that is not in `tried`.
 fn newest_good(client: &Client, id: &str, tried: &[String]) -> Result<String> {
-    let backups = client.list("DescribeEtcdBackups", &json!({ "InstanceId": id }), "Backups", PAGE)?;
-    choose(&backups, tried).with_context(|| format!("no good snapshot is left; see `cetcd snapshot list {id}`"))
+    let answer = client.pages(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() })?;
+    choose(&answer.backups, tried).with_context(|| format!("no good snapshot is left; see `cetcd snapshot list {id}`"))
 }
 
 /// `backups` are sorted newest first. The backup that an in-place restore took of the replaced data comes last: otherwise
 /// repeating the command would undo the restore.
-fn choose(backups: &[Value], tried: &[String]) -> Option<String> {
-    let candidates = backups.iter().filter(|backup| is_good(backup) && !tried.contains(&text(&backup["Name"])));
-    candidates.min_by_key(|backup| backup["Origin"] == "before_restore").map(|backup| text(&backup["Name"]))
+fn choose(backups: &[EtcdBackup], tried: &[String]) -> Option<String> {
+    let candidates = backups.iter().filter(|backup| is_good(backup) && !tried.contains(&backup.name));
+    candidates.min_by_key(|backup| backup.origin == "before_restore").map(|backup| backup.name.clone())
 }
 
 #[cfg(test)]
@@ -187,9 +187,13 @@ mod tests {
             ("untested", "done", "none", "manual"),
             ("tested", "done", "passed", "policy"),
         ]
-        .map(
-            |(name, state, test, origin)| json!({ "Name": name, "State": state, "ProofState": test, "Origin": origin }),
-        );
+        .map(|(name, state, test, origin)| EtcdBackup {
+            name: name.into(),
+            state: state.into(),
+            proof_state: test.into(),
+            origin: origin.into(),
+            ..Default::default()
+        });
         let mut tried = Vec::new();
         while let Some(name) = choose(&backups, &tried) {
             tried.push(name);

@@ -1,7 +1,7 @@
 //! `cetcd settings`: what members run with, and changing it.
 
 use anyhow::Result;
-use serde_json::{Map, Value};
+use cetcd_api::actions::{DescribeEtcdConfigurationRequest, ModifyEtcdSettingsRequest};
 
 use super::{
     change::{Wait, change},
@@ -51,27 +51,28 @@ pub struct Settings {
 
 /// Changes what is named, waits, and prints what is in force.
 pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
-    let named: [(&str, Option<Value>); 10] = [
-        ("MaintenanceWindow", settings.window.clone().map(Value::from)),
-        ("AutoUpgrade", settings.auto_upgrade.clone().map(Value::from)),
-        ("DiskSize", settings.disk_size.map(Value::from)),
-        ("CustomDomains", settings.custom_domains.clone().map(Value::from)),
-        ("CustomIPs", settings.custom_ips.clone().map(Value::from)),
-        ("MaxRequestBytes", settings.max_request_bytes.map(Value::from)),
-        ("MaxTxnOps", settings.max_txn_ops.map(Value::from)),
-        ("SnapshotCount", settings.snapshot_count.map(Value::from)),
-        ("HeartbeatInterval", settings.heartbeat_interval.map(Value::from)),
-        ("ElectionTimeout", settings.election_timeout.map(Value::from)),
-    ];
-    let mut parameters: Map<String, Value> =
-        named.into_iter().filter_map(|(name, value)| Some((name.to_owned(), value?))).collect();
-    let is_change = !parameters.is_empty();
-    parameters.insert("InstanceId".to_owned(), settings.id.as_str().into());
-    if is_change {
-        change(client, "ModifyEtcdSettings", &settings.id, &Value::Object(parameters), &settings.wait)?;
+    let id = &settings.id;
+    let request = ModifyEtcdSettingsRequest {
+        instance_id: id.into(),
+        disk_size: settings.disk_size,
+        custom_domains: settings.custom_domains.clone(),
+        custom_ips: settings.custom_ips.clone(),
+        max_request_bytes: settings.max_request_bytes,
+        max_txn_ops: settings.max_txn_ops,
+        snapshot_count: settings.snapshot_count,
+        heartbeat_interval: settings.heartbeat_interval,
+        election_timeout: settings.election_timeout,
+        maintenance_window: settings.window.clone(),
+        auto_upgrade: settings.auto_upgrade.as_deref().map(|name| serde_json::from_value(name.into())).transpose()?,
+    };
+    let unchanged = ModifyEtcdSettingsRequest { instance_id: id.into(), ..Default::default() };
+    if request != unchanged {
+        change(client, id, &request, &settings.wait)?;
     }
-    let answer = client.call("DescribeEtcdConfiguration", &serde_json::json!({ "InstanceId": settings.id }))?;
-    let fields = answer.as_object().into_iter().flatten().filter(|(name, _)| *name != "RequestId");
+    let answer = client.call(&DescribeEtcdConfigurationRequest { instance_id: id.into() })?;
+    // The table also shows settings that only a newer server knows.
+    let fields =
+        answer.json().as_object().into_iter().flatten().filter(|(name, _)| *name != cetcd_api::REQUEST_ID.name);
     let rows = fields.map(|(name, value)| vec![name.clone(), text(value)]).collect();
-    print(format, &answer, &["setting", "value"], rows)
+    print(format, answer.json(), &["setting", "value"], rows)
 }

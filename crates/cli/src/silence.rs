@@ -1,13 +1,17 @@
 //! `cetcd silence`: times in which alerts of an instance notify no one.
 
 use anyhow::Result;
+use cetcd_api::{
+    actions::{CreateEtcdSilence, CreateEtcdSilenceRequest, DeleteEtcdSilenceRequest, DescribeEtcdSilencesRequest},
+    structures::EtcdSilence,
+};
+use cetcd_client::{Document, Reply};
 use clap::Subcommand;
 use jiff::SignedDuration;
-use serde_json::json;
 
 use super::{
     client::Client,
-    output::{Format, inform, items, print, text},
+    output::{Format, cells, inform, print_items},
 };
 
 /// Silences of an instance.
@@ -43,29 +47,36 @@ pub enum Silence {
 
 /// Runs the command.
 pub fn run(client: &Client, command: &Silence, format: Format) -> Result<()> {
-    let listed = |id| client.call("DescribeEtcdSilences", &json!({ "InstanceId": id }));
+    let listed = |id: &str| client.call(&DescribeEtcdSilencesRequest { instance_id: id.into() });
     match command {
         Silence::Add { id, time, note, condition } => {
-            let request = json!({ "InstanceId": id, "Seconds": time.as_secs(), "Note": note, "Condition": condition });
-            client.call("CreateEtcdSilence", &request)?;
+            let request = CreateEtcdSilenceRequest {
+                instance_id: id.into(),
+                note: note.clone(),
+                condition: condition.clone(),
+                ..Default::default()
+            };
+            let mut request = Document::<CreateEtcdSilence>::new(cetcd_client::parameters(&request)?);
+            // The field's type cannot represent a negative duration, which the service refuses with the accepted range.
+            request.set(|f| f.seconds, time.as_secs());
+            client.call(&request)?;
             inform!("Silenced {id} for {time:#}. To end the silence early, run `cetcd silence end {id}`.");
         }
         Silence::List { id } => {
             let found = listed(id)?;
-            if found["Enabled"] == false {
+            if !found.enabled {
                 inform!("This service has no Alertmanager. Configure one with the `alerts.alertmanager` setting.");
             }
-            let fields = ["SilenceId", "Condition", "EndsAt", "CreatedBy", "Note"];
-            let rows = items(&found["Silences"]).iter().map(|one| fields.map(|field| text(&one[field])).to_vec());
-            print(format, &found["Silences"], &["id", "only", "ends", "by", "note"], rows.collect())?;
+            let row = |one: &Reply<EtcdSilence>| cells!(one; silence_id, condition, ends_at, created_by, note);
+            print_items(format, &found, |f| f.silences, ["id", "only", "ends", "by", "note"], row)?;
         }
         Silence::End { id, silence } => {
             let ending = match silence {
                 Some(one) => vec![one.clone()],
-                None => items(&listed(id)?["Silences"]).iter().map(|one| text(&one["SilenceId"])).collect(),
+                None => listed(id)?.silences.iter().flatten().map(|one| one.silence_id.clone()).collect(),
             };
             for one in &ending {
-                client.call("DeleteEtcdSilence", &json!({ "InstanceId": id, "SilenceId": one }))?;
+                client.call(&DeleteEtcdSilenceRequest { instance_id: id.into(), silence_id: one.clone() })?;
             }
             inform!("Silences ended for {id}: {}", ending.len());
         }

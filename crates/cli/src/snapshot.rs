@@ -3,15 +3,22 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
+use cetcd_api::{
+    actions::{
+        CreateEtcdSnapshotRequest, DeleteEtcdSnapshotRequest, DescribeEtcdBackupsRequest, DescribeEtcdBackupsResponse,
+        ShareEtcdSnapshotRequest, VerifyEtcdSnapshotRequest,
+    },
+    structures::EtcdBackup,
+};
+use cetcd_client::Reply;
 use clap::Subcommand;
 use indicatif::ProgressBar;
-use serde_json::{Value, json};
 
 use super::{
     Global,
-    client::Client,
+    client::{Client, filter},
     names,
-    output::{Format, inform, print, size, text},
+    output::{Format, cell, cells, inform, print, print_all, size},
     relocate, restore, stored,
 };
 
@@ -100,17 +107,21 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
         Snapshots::Create(create) => take(&Client::open(global)?, create, format),
         Snapshots::List { id } => list(&open(id)?, id, format),
         Snapshots::Delete { id, name, record_only } => {
-            let mut wanted = json!({ "InstanceId": id, "SnapshotName": name });
-            if *record_only {
-                wanted["RecordOnly"] = json!(true);
-            }
-            open(id)?.call("DeleteEtcdSnapshot", &wanted)?;
+            let record_only = record_only.then_some(true);
+            open(id)?.call(&DeleteEtcdSnapshotRequest {
+                instance_id: id.into(),
+                snapshot_name: name.clone(),
+                record_only,
+            })?;
             inform!("{id}: deleted snapshot {name}");
             Ok(())
         }
         Snapshots::Share { id, name, accounts } => {
-            let wanted = json!({ "InstanceId": id, "SnapshotName": name, "AccountIds": accounts });
-            open(id)?.call("ShareEtcdSnapshot", &wanted)?;
+            open(id)?.call(&ShareEtcdSnapshotRequest {
+                instance_id: id.into(),
+                snapshot_name: name.clone(),
+                account_ids: accounts.clone(),
+            })?;
             match accounts.join(", ") {
                 accounts if accounts.is_empty() => inform!("{id}: snapshot {name} is not shared"),
                 all => inform!("{id}: snapshot {name} is shared with {all}, who can restore it into new instances"),
@@ -126,27 +137,31 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
     }
 }
 
+/// The policies, running restore and storage state of an instance, with at most one of its backups.
+pub fn backup_overview(client: &Client, id: &str) -> Result<Reply<DescribeEtcdBackupsResponse>> {
+    client.call(&DescribeEtcdBackupsRequest { instance_id: id.into(), limit: Some(1), ..Default::default() })
+}
+
 /// The one backup of that name.
-fn one(client: &Client, id: &str, name: &str) -> Result<Value> {
-    let filters = json!([{ "Name": "name", "Values": [name] }]);
-    let answer = client.call("DescribeEtcdBackups", &json!({ "InstanceId": id, "Filters": filters }))?;
-    match answer["Backups"].get(0) {
-        Some(found) => Ok(found.clone()),
+fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
+    let request =
+        DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
+    match client.call(&request)?.items(|f| f.backups).into_iter().next() {
+        Some(found) => Ok(found),
         None => bail!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {id}`"),
     }
 }
 
 fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
     let (id, name) = (&create.id, &create.name);
-    let mut wanted = json!({ "InstanceId": id, "SnapshotName": name });
-    if let Some(user) = &create.user {
-        wanted["User"] = json!(user);
-        if let Ok(password) = std::env::var("CETCD_SNAPSHOT_PASSWORD") {
-            wanted["Password"] = json!(password);
-        }
-    }
+    let password = std::env::var("CETCD_SNAPSHOT_PASSWORD").ok().filter(|_| create.user.is_some());
     let began = Instant::now();
-    client.call("CreateEtcdSnapshot", &wanted)?;
+    client.call(&CreateEtcdSnapshotRequest {
+        instance_id: id.into(),
+        snapshot_name: name.clone(),
+        user: create.user.clone(),
+        password,
+    })?;
     if create.no_wait {
         return Ok(());
     }
@@ -154,27 +169,28 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
     let bar = stored::bar(0);
     loop {
         let backup = one(client, id, name)?;
-        let (state, message) = (text(&backup["State"]), text(&backup["FailedMsg"]));
+        let (state, message) = (&backup.state, &backup.failed_msg);
         let line = if message.is_empty() { state.clone() } else { format!("{state}: {message}") };
         if line != said {
             bar.suspend(|| inform!("  {line}"));
             said = line;
         }
-        show(&bar, &backup);
+        if let Some(bytes) = backup.transferred_bytes {
+            show(&bar, bytes, backup.expected_bytes);
+        }
         match state.as_str() {
             "done" => {
                 bar.finish_and_clear();
                 let millis = u64::try_from(began.elapsed().as_millis())?.max(1);
-                let bytes = backup["Size"].as_u64().unwrap_or_default();
+                let bytes = backup.size.unwrap_or_default();
                 let [total, rate] = [bytes, bytes.saturating_mul(1000) / millis].map(size);
-                inform!("{id}: took snapshot {name} at revision {} ({total}, {rate}/s)", text(&backup["Revision"]));
-                return print(format, &backup, &[], vec![vec![name.clone()]]);
+                inform!("{id}: took snapshot {name} at revision {} ({total}, {rate}/s)", cell!(backup.revision));
+                return print(format, backup.json(), &[], vec![vec![name.clone()]]);
             }
             "failed" => bail!("the snapshot failed: {message}"),
-            "missing" => bail!(
-                "snapshot {name} was taken, but is now missing from backup storage: {}",
-                text(&backup["StorageMsg"])
-            ),
+            "missing" => {
+                bail!("snapshot {name} was taken, but is now missing from backup storage: {}", backup.storage_msg)
+            }
             _ => {}
         }
         if began.elapsed() > Duration::from_secs(create.timeout) {
@@ -184,56 +200,48 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
     }
 }
 
-/// Brings the bar to where a transfer is, where there is one.
-pub fn show(bar: &ProgressBar, transfer: &Value) {
-    if let Some(bytes) = transfer["TransferredBytes"].as_u64() {
-        // A snapshot that grew while it was begun is larger than was expected.
-        bar.set_length(transfer["ExpectedBytes"].as_u64().unwrap_or_default().max(bytes));
-        bar.set_position(bytes);
-    }
+/// Shows the progress of a transfer.
+pub fn show(bar: &ProgressBar, bytes: u64, expected: Option<u64>) {
+    // The database may have grown since its size was estimated.
+    bar.set_length(expected.unwrap_or_default().max(bytes));
+    bar.set_position(bytes);
 }
 
-/// The largest page of DescribeEtcdBackups.
-const PAGE: usize = 100;
-
 fn list(client: &Client, id: &str, format: Format) -> Result<()> {
-    let all = client.list("DescribeEtcdBackups", &json!({ "InstanceId": id }), "Backups", PAGE)?;
-    let fields = ["Name", "State", "Origin", "StartedAt", "Revision"];
-    let row = |backup: &Value| {
-        let mut row = fields.map(|field| text(&backup[field])).to_vec();
-        row.extend(["Size", "StoredSize"].map(|field| backup[field].as_u64().map(size).unwrap_or_default()));
-        row.extend(["ProofState", "Location"].map(|field| text(&backup[field])));
-        let notes = ["StorageMsg", "FailedMsg", "ProofMsg", "ProofBlockedMsg"].map(|field| text(&backup[field]));
-        row.push(notes.into_iter().find(|note| !note.is_empty()).unwrap_or_default());
-        row
-    };
-    let rows = all.iter().map(row).collect();
+    let all = client.list(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() })?;
     let headings = ["name", "state", "origin", "taken", "revision", "size", "stored", "restore test", "location", ""];
-    print(format, &Value::Array(all), &headings, rows)
+    print_all(format, &all, headings, |backup| {
+        let [name, state, origin, taken, revision] = cells!(backup; name, state, origin, started_at, revision);
+        let [full, stored] = [backup.size, backup.stored_size].map(|bytes| bytes.map(size).unwrap_or_default());
+        let [test, location] = cells!(backup; proof_state, location);
+        let notes = cells!(backup; storage_msg, failed_msg, proof_msg, proof_blocked_msg);
+        let note = notes.into_iter().find(|note| !note.is_empty()).unwrap_or_default();
+        [name, state, origin, taken, revision, full, stored, test, location, note]
+    })
 }
 
 fn prove(client: &Client, id: &str, name: &str, timeout: u64, format: Format) -> Result<()> {
-    client.call("VerifyEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": name }))?;
-    let storage = text(&client.call("DescribeEtcdBackups", &json!({ "InstanceId": id, "Limit": 1 }))?["StorageMsg"]);
+    client.call(&VerifyEtcdSnapshotRequest { instance_id: id.into(), snapshot_name: name.into() })?;
+    let storage = backup_overview(client, id)?.storage_msg.clone();
     if !storage.is_empty() {
         inform!("warning: the backup storage probe failed: {storage}");
     }
     let began = Instant::now();
     loop {
         let backup = one(client, id, name)?;
-        let [trouble, blocked] = ["StorageMsg", "ProofBlockedMsg"].map(|field| text(&backup[field]));
-        if backup["State"] == "missing" {
+        let (trouble, blocked) = (&backup.storage_msg, &backup.proof_blocked_msg);
+        if backup.state == "missing" {
             bail!("{name} is missing: {trouble}. The restore test will run when its objects are found again");
         }
         if let Some(cause) = [trouble, blocked].iter().find(|cause| !cause.is_empty()) {
             bail!("the restore test of {name} cannot run: {cause}. The service will retry it");
         }
-        match text(&backup["ProofState"]).as_str() {
+        match backup.proof_state.as_str() {
             "passed" => {
-                inform!("{id}: {name} passed its restore test in {} ms", text(&backup["ProofMillis"]));
-                return print(format, &backup, &[], vec![vec![name.to_owned()]]);
+                inform!("{id}: {name} passed its restore test in {} ms", cell!(backup.proof_millis));
+                return print(format, backup.json(), &[], vec![vec![name.to_owned()]]);
             }
-            "failed" => bail!("{name} failed its restore test: {}", text(&backup["ProofMsg"])),
+            "failed" => bail!("{name} failed its restore test: {}", backup.proof_msg),
             _ => {}
         }
         if began.elapsed() > Duration::from_secs(timeout) {

@@ -6,6 +6,14 @@ use std::{
 };
 
 use anyhow::{Result, bail};
+use cetcd_api::{
+    actions::{
+        DescribeEtcdBackupsRequest, DescribeEtcdHealthRequest, DescribeEtcdHealthResponse,
+        DescribeEtcdHealthSummaryRequest, DescribeEtcdMembersRequest,
+    },
+    structures::{EtcdActivity, EtcdBackup, EtcdCondition, EtcdHealthSummary, EtcdTaskInfo},
+};
+use cetcd_client::Reply;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 
@@ -14,7 +22,7 @@ use super::{
     client::Client,
     members::print_members,
     names::instances,
-    output::{Format, inform, print, print_data, say, text},
+    output::{Format, cells, inform, print, print_data, say},
     titles,
 };
 
@@ -68,35 +76,35 @@ pub fn run(client: &Client, status: &Status, format: Format) -> Result<()> {
 }
 
 fn fleet(client: &Client, format: Format) -> Result<()> {
-    let mut all = instances(client, &json!({}))?;
-    let summary = client.call("DescribeEtcdHealthSummary", &json!({}))?;
-    let known = summary["Instances"].as_array().cloned().unwrap_or_default();
-    let known: HashMap<String, Value> = known.into_iter().map(|one| (text(&one["InstanceId"]), one)).collect();
-    for instance in &mut all {
-        instance["Health"] = known.get(&text(&instance["InstanceId"])).cloned().unwrap_or_default();
-    }
+    let instances = instances(client)?;
+    let summaries = client.call(&DescribeEtcdHealthSummaryRequest::default())?.items(|f| f.instances);
+    let known: HashMap<&str, _> = summaries.iter().map(|one| (one.instance_id.as_str(), one)).collect();
+    let mut all: Vec<_> = instances.iter().map(|one| (one, known.get(one.instance_id.as_str()).copied())).collect();
     // One that was not observed yet may be in any state: it stands before those that are well.
-    let rank = |one: &Value| match one["Health"]["Severity"].as_str() {
+    let rank = |health: Option<&Reply<EtcdHealthSummary>>| match health.map(|health| health.severity.as_str()) {
         Some(severity) => SEVERITIES.iter().position(|known| *known == severity).unwrap_or(0) * 2,
         None => 5,
     };
-    all.sort_by_cached_key(|one| (rank(one), text(&one["Name"])));
-    let row = |one: &Value| {
-        let health = &one["Health"];
-        let trouble = match (health["Healthy"].as_bool(), text(&health["Trouble"])) {
-            (_, trouble) if !trouble.is_empty() => trouble,
-            (Some(true), _) => "healthy".to_owned(),
-            _ => "not observed yet".to_owned(),
+    all.sort_by_cached_key(|(one, health)| (rank(*health), one.name.clone()));
+    let (mut data, mut rows) = (Vec::new(), Vec::new());
+    for (one, health) in &all {
+        let trouble = match health {
+            Some(health) if !health.trouble.is_empty() => health.trouble.as_str(),
+            Some(health) if health.healthy => "healthy",
+            _ => "not observed yet",
         };
-        vec![text(&one["Name"]), text(&one["InstanceId"]), text(&one["Status"]), text(&health["Severity"]), trouble]
-    };
-    let rows = all.iter().map(row).collect();
-    let unwell = all.iter().filter(|one| one["Health"]["Healthy"] != true).count();
-    print(format, &Value::Array(all.clone()), &["name", "id", "status", "urgency", "health"], rows)?;
+        let severity = health.map_or("", |health| health.severity.as_str());
+        rows.push([one.name.as_str(), &one.instance_id, &one.status, severity, trouble].map(str::to_owned).to_vec());
+        let mut with_health = one.json().clone();
+        with_health["Health"] = json!(health);
+        data.push(with_health);
+    }
+    let unwell = all.iter().filter(|(_, health)| health.is_none_or(|health| !health.healthy)).count();
+    print(format, &Value::Array(data), &["name", "id", "status", "urgency", "health"], rows)?;
     if format == Format::Table {
-        for one in all.iter().filter(|one| !text(&one["Health"]["Trouble"]).is_empty()).take(MOST_EXPLAINED) {
-            let [reason, command] = ["Reason", "NextCommand"].map(|field| text(&one["Health"][field]));
-            say!("\n{}: {reason}\n  $ {command}", text(&one["Name"]))?;
+        let observed = all.iter().filter_map(|(one, health)| Some((one, (*health)?)));
+        for (one, health) in observed.filter(|(_, health)| !health.trouble.is_empty()).take(MOST_EXPLAINED) {
+            say!("\n{}: {}\n  $ {}", one.name, health.reason, health.next_command)?;
         }
         inform!("{} of {} instances are healthy. Run `cetcd status NAME` for details.", all.len() - unwell, all.len());
     }
@@ -104,64 +112,62 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
 }
 
 fn one(client: &Client, id: &str, format: Format) -> Result<()> {
-    let about = json!({ "InstanceId": id });
     let instance = client.instance(id)?;
-    let health = client.call("DescribeEtcdHealth", &about)?;
-    let members = client.call("DescribeEtcdMembers", &about)?;
-    let backups = client.call("DescribeEtcdBackups", &about)?;
+    let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
+    let members = client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?;
+    let backups = client.call(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() })?;
     if format != Format::Table {
         let all = json!({
             "Instance": instance,
             "Health": health,
-            "Members": members["Members"],
-            "Backups": backups["Backups"],
+            "Members": members.json_of(|f| f.members),
+            "Backups": backups.json_of(|f| f.backups),
         });
         return print_data(format, &all);
     }
-    let [name, id, state, version] = ["Name", "InstanceId", "Status", "Version"].map(|field| text(&instance[field]));
+    let [name, id, state, version] = cells!(instance; name, instance_id, status, version);
     say!("{name} ({id}) is {state}, {version}\n")?;
-    print_members(&members["Members"], format)?;
-    say!("\n{}", last_backup(&backups))?;
-    let failed = last_change(client, &id)?.filter(|task| task["LifeState"] == "failed");
+    print_members(&members, format)?;
+    say!("\n{}", last_backup(&backups.backups))?;
+    let failed = last_change(client, &id)?.filter(|task| task.life_state == "failed");
     if let Some(task) = &failed {
-        let (kind, at) = (titles::of_task(task), text(&task["UpdatedAt"]));
+        let (kind, at) = (titles::of_task(task), &task.updated_at);
         say!("\nThe last change ({kind}) failed at {at}\n  {}\n  Next: cetcd events {id}", trouble(client, task)?)?;
     }
-    if print_health(&health, &members["Members"])? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
+    let statuses: Vec<&str> = members.members.iter().flatten().map(|member| member.status.as_str()).collect();
+    if print_health(&health, &statuses)? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
 }
 
 /// The newest task that changes the instance.
-fn last_change(client: &Client, id: &str) -> Result<Option<Value>> {
-    Ok(tasks(client, id)?.into_iter().find(|task| task["TaskType"] != "create_snapshot"))
+fn last_change(client: &Client, id: &str) -> Result<Option<Reply<EtcdTaskInfo>>> {
+    Ok(tasks(client, id)?.into_iter().find(|task| task.task_type != "create_snapshot"))
 }
 
 /// Prints what is being done, what is wrong and what to do about it. Answers whether nothing is wrong.
-pub fn print_health(health: &Value, members: &Value) -> Result<bool> {
-    if let activity @ Value::Object(_) = &health["Activity"] {
-        let [purpose, reason, since] = ["Purpose", "Reason", "Since"].map(|field| text(&activity[field]));
-        let state = if activity["Waiting"] == true { "Waiting" } else { "In progress" };
+pub fn print_health(health: &DescribeEtcdHealthResponse, statuses: &[&str]) -> Result<bool> {
+    if let Some(EtcdActivity { purpose, reason, since, waiting, .. }) = &health.activity {
+        let state = if *waiting { "Waiting" } else { "In progress" };
         say!("\n{state} since {since}: {purpose}\n  Reason: {reason}")?;
     }
-    let broken: Vec<&Value> =
-        health["Conditions"].as_array().into_iter().flatten().filter(|condition| condition["Holds"] == false).collect();
+    let broken: Vec<_> = health.conditions.iter().flatten().filter(|condition| !condition.holds).collect();
     for condition in &broken {
-        let [since, reason, advice] = ["Since", "Reason", "Advice"].map(|field| text(&condition[field]));
-        say!("\n{} (since {since})\n  Cause: {reason}\n  Next: {advice}", titles::of_problem(condition, members))?;
+        let EtcdCondition { since, reason, advice, .. } = condition;
+        say!("\n{} (since {since})\n  Cause: {reason}\n  Next: {advice}", titles::of_problem(condition, statuses))?;
     }
-    Ok(broken.is_empty() && health["Healthy"] == true)
+    Ok(broken.is_empty() && health.healthy)
 }
 
-fn last_backup(backups: &Value) -> String {
-    let done = backups["Backups"].as_array().into_iter().flatten().filter(|backup| backup["State"] == "done");
-    let Some(last) = done.max_by_key(|backup| text(&backup["RequestedAt"])) else {
+fn last_backup(backups: &[EtcdBackup]) -> String {
+    let done = backups.iter().filter(|backup| backup.state == "done");
+    let Some(last) = done.max_by_key(|backup| &backup.requested_at) else {
         return "No usable backup yet.".to_owned();
     };
-    let verification = match last["ProofState"].as_str() {
-        Some("passed") => "it passed its restore test",
-        Some("failed") => "it FAILED its restore test",
+    let verification = match last.proof_state.as_str() {
+        "passed" => "it passed its restore test",
+        "failed" => "it FAILED its restore test",
         _ => "its restore test has not run yet",
     };
-    format!("Last backup: {}, taken at {}; {verification}.", text(&last["Name"]), text(&last["RequestedAt"]))
+    format!("Last backup: {}, taken at {}; {verification}.", last.name, last.requested_at)
 }
 
 /// Waits, and says at the end what kept it where that was in vain.
@@ -186,31 +192,30 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
 fn missing(client: &Client, wait: &Wait) -> Result<Option<String>> {
     match wait.state {
         State::Running => {
-            let status = text(&client.instance(&wait.id)?["Status"]);
+            let status = client.instance(&wait.id)?.status.clone();
             Ok((status != "running").then(|| format!("its status is {status}")))
         }
         State::Healthy => {
-            let health = client.call("DescribeEtcdHealth", &json!({ "InstanceId": wait.id }))?;
-            let conditions = health["Conditions"].as_array().cloned().unwrap_or_default();
-            let broken = conditions.iter().find(|condition| condition["Holds"] == false);
+            let health = client.call(&DescribeEtcdHealthRequest { instance_id: wait.id.clone() })?;
+            let broken = health.conditions.iter().flatten().find(|condition| !condition.holds);
             let reason =
-                || broken.map_or_else(|| "its health has not been checked yet".to_owned(), |one| text(&one["Reason"]));
-            Ok((health["Healthy"] != true).then(reason))
+                || broken.map_or_else(|| "its health has not been checked yet".to_owned(), |one| one.reason.clone());
+            Ok((!health.healthy).then(reason))
         }
-        State::Task => match last_change(client, &text(&client.instance(&wait.id)?["InstanceId"]))? {
-            Some(task) if task["LifeState"] == "failed" => {
+        State::Task => match last_change(client, &client.instance(&wait.id)?.instance_id)? {
+            Some(task) if task.life_state == "failed" => {
                 bail!("task \"{}\" failed. {}", titles::of_task(&task), trouble(client, &task)?)
             }
-            task => Ok(task.filter(|task| task["LifeState"] == "process").map(|task| in_progress(&task))),
+            task => Ok(task.filter(|task| task.life_state == "process").map(|task| in_progress(&task))),
         },
         State::Idle => {
-            let tasks = tasks(client, &text(&client.instance(&wait.id)?["InstanceId"]))?;
-            let task = tasks.iter().find(|task| task["LifeState"] == "process");
-            Ok(task.map(in_progress))
+            let tasks = tasks(client, &client.instance(&wait.id)?.instance_id)?;
+            let task = tasks.iter().find(|task| task.life_state == "process");
+            Ok(task.map(|task| in_progress(task)))
         }
     }
 }
 
-fn in_progress(task: &Value) -> String {
+fn in_progress(task: &EtcdTaskInfo) -> String {
     format!("task \"{}\" is in progress", titles::of_task(task))
 }

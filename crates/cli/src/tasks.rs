@@ -1,11 +1,11 @@
 //! `cetcd tasks`.
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use cetcd_api::actions::{CancelEtcdTaskRequest, DescribeEtcdTasksRequest};
 
 use super::{
-    client::Client,
-    output::{Format, inform, items, print, text},
+    client::{Client, filter},
+    output::{Format, cells, inform, print_items},
     titles,
 };
 
@@ -28,27 +28,24 @@ pub struct Cancel {
 
 /// Cancels the task, and says which shows the way back.
 pub fn cancel(client: &Client, cancel: &Cancel) -> Result<()> {
-    let answer = client.call("CancelEtcdTask", &json!({ "TaskID": cancel.task }))?;
-    let back = text(&answer["TaskID"]);
+    let answer = client.call(&CancelEtcdTaskRequest { task_id: cancel.task.clone() })?;
+    let back = &answer.task_id;
     inform!("Cancelled {}. Task {back} is rolling the instance back to its previous state.", cancel.task);
     Ok(())
 }
 
 /// Prints the tasks.
 pub fn run(client: &Client, tasks: &Tasks, format: Format) -> Result<()> {
-    let mut parameters = json!({});
-    if let Some(task) = &tasks.task {
-        parameters["TaskID"] = json!(task);
-    }
-    if let Some(instance) = &tasks.instance {
-        parameters["Filters"] = json!([{ "Name": "resourceId", "Values": [instance] }]);
-    }
-    let answer = client.call("DescribeEtcdTasks", &parameters)?;
-    let row = |task: &Value| {
-        let [id, instance, created, updated] =
-            ["TaskID", "ResourceID", "CreatedAt", "UpdatedAt"].map(|field| text(&task[field]));
-        vec![id, titles::of_task(task), instance, titles::of_state(task), created, updated]
-    };
-    let rows = items(&answer["Tasks"]).iter().map(row).collect();
-    print(format, &answer["Tasks"], &["task", "type", "instance", "state", "created", "updated"], rows)
+    let filters = tasks.instance.as_ref().and_then(|instance| filter("resourceId", &[instance]));
+    let answer = client.call(&DescribeEtcdTasksRequest { task_id: tasks.task.clone(), filters })?;
+    print_items(
+        format,
+        &answer,
+        |f| f.tasks,
+        ["task", "type", "instance", "state", "created", "updated"],
+        |task| {
+            let [id, instance, created, updated] = cells!(task; task_id, resource_id, created_at, updated_at);
+            [id, titles::of_task(task), instance, titles::of_state(&task.life_state), created, updated]
+        },
+    )
 }

@@ -1,14 +1,11 @@
 //! Readable titles for the API's names of tasks, steps and conditions. JSON and YAML output keep the API's names.
 
+use cetcd_api::structures::{EtcdCondition, EtcdTaskInfo};
 use cetcd_core::condition::ConditionKind;
-use serde_json::Value;
-
-use super::output::{items, text};
 
 /// The title of a task, from its `TaskType`.
-pub fn of_task(task: &Value) -> String {
-    let name = text(&task["TaskType"]);
-    let title = match name.as_str() {
+pub fn of_task(task: &EtcdTaskInfo) -> String {
+    let title = match task.task_type.as_str() {
         "create_instance" => "Create instance",
         "delete_instance" => "Delete instance",
         "resize_instance" => "Resize",
@@ -32,9 +29,8 @@ pub fn of_task(task: &Value) -> String {
 }
 
 /// The title of a step, from its `Step`.
-pub fn of_step(step: &Value) -> String {
-    let name = text(&step["Step"]);
-    let title = match name.as_str() {
+pub fn of_step(step: &str) -> String {
+    let title = match step {
         "prepare_env" => "Preparing addresses and certificates",
         "install_suit" => "Installing etcd",
         "create_etcd" => "Starting the cluster",
@@ -65,23 +61,22 @@ pub fn of_step(step: &Value) -> String {
 }
 
 /// The state of a task or step, from its `LifeState`.
-pub fn of_state(task_or_step: &Value) -> String {
-    match text(&task_or_step["LifeState"]).as_str() {
+pub fn of_state(life_state: &str) -> String {
+    match life_state {
         "process" => "running".to_owned(),
         "success" => "done".to_owned(),
         other => other.to_owned(),
     }
 }
 
-/// States the problem of a condition that is not met. `members` are those of its instance.
-pub fn of_problem(condition: &Value, members: &Value) -> String {
-    let name = text(&condition["Type"]);
+/// States the problem of a condition that is not met. `statuses` are those of its instance's members.
+pub fn of_problem(condition: &EtcdCondition, statuses: &[&str]) -> String {
+    let name = &condition.kind;
     let Some(kind) = ConditionKind::ALL.into_iter().find(|kind| kind.as_str() == name) else {
         return format!("The {name} check failed");
     };
-    let all = items(members).len();
-    let is_down = |member: &&Value| member["Status"] == "Stopped" || member["Status"] == "Unhealthy";
-    match (kind, items(members).iter().filter(is_down).count()) {
+    let all = statuses.len();
+    match (kind, statuses.iter().filter(|status| ["Stopped", "Unhealthy"].contains(status)).count()) {
         (ConditionKind::MembersHealthy, 1) if all == 1 => "The only member is down".to_owned(),
         (ConditionKind::MembersHealthy, 1) => format!("1 of {all} members is down"),
         (ConditionKind::MembersHealthy, down @ 2..) => format!("{down} of {all} members are down"),
@@ -96,13 +91,12 @@ pub fn of_problem(condition: &Value, members: &Value) -> String {
 #[cfg(test)]
 mod tests {
     use cetcd_core::task::TaskKind;
-    use serde_json::json;
 
     use super::*;
 
     #[test]
     fn tasks_and_steps_are_shown_without_api_names() {
-        assert_eq!(of_step(&json!({ "Step": "install_suit" })), "Installing etcd");
+        assert_eq!(of_step("install_suit"), "Installing etcd");
         for kind in [
             TaskKind::CreateInstance,
             TaskKind::DeleteInstance,
@@ -117,9 +111,12 @@ mod tests {
             TaskKind::EnableInternet,
             TaskKind::DisableInternet,
         ] {
-            assert_ne!(of_task(&json!({ "TaskType": kind.as_str() })), kind.as_str());
+            assert_ne!(
+                of_task(&EtcdTaskInfo { task_type: kind.as_str().to_owned(), ..Default::default() }),
+                kind.as_str()
+            );
             for step in kind.steps() {
-                assert_ne!(of_step(&json!({ "Step": step.as_str() })), step.as_str());
+                assert_ne!(of_step(step.as_str()), step.as_str());
             }
         }
     }
@@ -127,8 +124,7 @@ mod tests {
     #[test]
     fn a_problem_counts_the_members_that_are_down() {
         let title = |statuses: &[&str]| {
-            let members: Value = statuses.iter().map(|status| json!({ "Status": status })).collect();
-            of_problem(&json!({ "Type": "MembersHealthy" }), &members)
+            of_problem(&EtcdCondition { kind: "MembersHealthy".to_owned(), ..Default::default() }, statuses)
         };
         assert_eq!(title(&["Running", "Stopped", "Unhealthy"]), "2 of 3 members are down");
         assert_eq!(title(&["Running", "Stopped", "Learner"]), "1 of 3 members is down");

@@ -1,27 +1,15 @@
 //! `cetcd usage`: what instances have used, and what that costs.
 
 use anyhow::Result;
-use serde_json::{Map, Value, json};
+use cetcd_api::{actions::DescribeEtcdUsageRequest, structures::EtcdUsage};
+use cetcd_client::Reply;
+use serde_json::{Value, json};
 
 use super::{
     client::Client,
-    output::{Format, items, print, say, text},
+    output::{Format, pick, print, say, text},
 };
 
-/// The most rows that one answer has.
-const PAGE: usize = 1000;
-
-const COLUMNS: [&str; 9] = [
-    "Date",
-    "InstanceId",
-    "InstanceName",
-    "MemberHours",
-    "CpuHours",
-    "MemoryHours",
-    "DiskHours",
-    "BackupHours",
-    "Cost",
-];
 const HEADINGS: [&str; 9] =
     ["date", "id", "name", "member h", "core h", "GiB memory h", "GB disk h", "GB backup h", "cost"];
 
@@ -43,31 +31,31 @@ pub struct Usage {
 
 /// Prints it.
 pub fn run(client: &Client, usage: &Usage, format: Format) -> Result<()> {
-    let mut wanted = Map::new();
-    for (name, value) in [("From", &usage.from), ("To", &usage.to)] {
-        if let Some(value) = value {
-            wanted.insert(name.to_owned(), json!(value));
-        }
-    }
-    if let Some(id) = &usage.id {
-        wanted.insert("InstanceIds".to_owned(), json!([id]));
-    }
-    let answer = client.pages("DescribeEtcdUsage", &Value::Object(wanted), "Usage", PAGE)?;
-    let rows = items(&answer["Usage"]);
-    let cells = |row: &Value| COLUMNS.map(|column| text(&row[column])).to_vec();
+    let answer = client.pages(&DescribeEtcdUsageRequest {
+        from: usage.from.clone(),
+        to: usage.to.clone(),
+        instance_ids: usage.id.clone().map(|id| vec![id]),
+        ..Default::default()
+    })?;
+    let (rows, sums) = (answer.items(|f| f.usage), answer.part(|f| f.total));
+    let cells = |row: &Reply<EtcdUsage>| columns(row).map(|(_, value)| text(&value)).to_vec();
     if usage.csv {
-        say!("{}", COLUMNS.join(","))?;
+        say!("{}", columns(&sums).map(|(name, _)| name).join(","))?;
         return rows.iter().try_for_each(|row| say!("{}", line(&cells(row))));
     }
     let mut table: Vec<Vec<String>> = rows.iter().map(cells).collect();
-    let mut total = cells(&answer["Total"]);
+    let mut total = cells(&sums);
     "total".clone_into(&mut total[0]);
-    if let Some(currency) = answer["Currency"].as_str() {
+    if let Some(currency) = &answer.currency {
         total[8] = format!("{} {currency}", total[8]);
     }
     table.push(total);
-    let data = json!({ "Usage": rows, "Total": answer["Total"], "Currency": answer["Currency"] });
+    let data = json!({ "Usage": rows, "Total": sums, "Currency": answer.currency });
     print(format, &data, &HEADINGS, table)
+}
+
+fn columns(row: &Reply<EtcdUsage>) -> [(&'static str, Value); 9] {
+    pick!(row; date, instance_id, instance_name, member_hours, cpu_hours, memory_hours, disk_hours, backup_hours, cost)
 }
 
 /// A line of comma-separated values. A name may have commas, quotes, and for a spreadsheet the beginning of a formula.

@@ -1,14 +1,25 @@
 //! Groups of sub-users.
 
 use anyhow::{Result, bail};
+use cetcd_api::{
+    actions::{
+        AddUserToGroupRequest, AttachGroupPolicyRequest, CreateGroupRequest, DeleteGroupRequest,
+        DetachGroupPolicyRequest, GetGroupRequest, ListAttachedGroupPoliciesRequest, ListGroupsRequest,
+        RemoveUserFromGroupRequest,
+    },
+    structures::GroupIdOfUidInfo,
+};
 use clap::Subcommand;
-use serde_json::{Value, json};
+use serde_json::json;
 
-use super::{PAGE, listed, policy, uin};
+use super::{policy, uin};
 use crate::{
     client::Client,
-    output::{Format, inform, print, text},
+    output::{Format, inform, print},
 };
+
+/// The largest page of ListAttachedGroupPolicies.
+const PAGE: u64 = 200;
 
 /// Groups.
 #[derive(Debug, Subcommand)]
@@ -68,61 +79,70 @@ pub fn run(client: &Client, command: &Groups, format: Format) -> Result<()> {
             // What does not exist is said before there is a group without it.
             let policies = policy.iter().map(|name| policy::id(client, name)).collect::<Result<Vec<_>>>()?;
             let users = user.iter().map(|name| uin(client, name)).collect::<Result<Vec<_>>>()?;
-            let made = client.call("CreateGroup", &json!({ "GroupName": name }))?;
-            let id = &made["GroupId"];
-            for policy in policies {
-                client.call("AttachGroupPolicy", &json!({ "PolicyId": policy, "AttachGroupId": id }))?;
+            let group_id = client.call(&CreateGroupRequest { group_name: name.clone(), remark: None })?.group_id;
+            for policy_id in policies {
+                client.call(&AttachGroupPolicyRequest { policy_id, attach_group_id: group_id })?;
             }
             if !users.is_empty() {
-                let pairs: Vec<_> = users.iter().map(|uin| json!({ "GroupId": id, "Uin": uin })).collect();
-                client.call("AddUserToGroup", &json!({ "Info": pairs }))?;
+                let info =
+                    users.into_iter().map(|uin| GroupIdOfUidInfo { group_id, uid: None, uin: Some(uin) }).collect();
+                client.call(&AddUserToGroupRequest { info })?;
             }
             inform!("Created group {name}.");
             Ok(())
         }
         Groups::List => {
-            let all = listed(client, "ListGroups", "GroupInfo")?;
+            let all = client.list(&ListGroupsRequest::default())?;
             let rows = all.iter().map(|group| {
-                let shown = client.call("GetGroup", &json!({ "GroupId": group["GroupId"] }))?;
-                let names = |list: &Value, field: &str| {
-                    list.as_array().into_iter().flatten().map(|one| text(&one[field])).collect::<Vec<_>>().join(" ")
-                };
-                let attached = json!({ "TargetGroupId": group["GroupId"], "Rp": PAGE });
-                let policies = client.call("ListAttachedGroupPolicies", &attached)?;
-                let name = text(&group["GroupName"]);
-                Ok(vec![name, names(&shown["UserInfo"], "Name"), names(&policies["List"], "PolicyName")])
+                let shown = client.call(&GetGroupRequest { group_id: group.group_id })?;
+                let attached = client.call(&ListAttachedGroupPoliciesRequest {
+                    target_group_id: group.group_id,
+                    rp: Some(PAGE),
+                    ..Default::default()
+                })?;
+                let users: Vec<&str> = shown.user_info.iter().flatten().map(|user| user.name.as_str()).collect();
+                let policies: Vec<&str> = attached.list.iter().flatten().map(|one| one.policy_name.as_str()).collect();
+                Ok(vec![group.group_name.clone(), users.join(" "), policies.join(" ")])
             });
             let rows = rows.collect::<Result<Vec<_>>>()?;
-            print(format, &Value::Array(all), &["name", "users", "policies"], rows)
+            print(format, &json!(all), &["name", "users", "policies"], rows)
         }
-        Groups::Add { group, user } => change_users(client, "AddUserToGroup", group, user),
-        Groups::Remove { group, user } => change_users(client, "RemoveUserFromGroup", group, user),
+        Groups::Add { group, user } => {
+            client.call(&AddUserToGroupRequest { info: vec![membership(client, group, user)?] }).map(drop)
+        }
+        Groups::Remove { group, user } => {
+            client.call(&RemoveUserFromGroupRequest { info: vec![membership(client, group, user)?] }).map(drop)
+        }
         Groups::Attach { policy, group } => {
-            let wanted = json!({ "PolicyId": policy::id(client, policy)?, "AttachGroupId": id(client, group)? });
-            client.call("AttachGroupPolicy", &wanted).map(drop)
+            let request = AttachGroupPolicyRequest {
+                policy_id: policy::id(client, policy)?,
+                attach_group_id: id(client, group)?,
+            };
+            client.call(&request).map(drop)
         }
         Groups::Detach { policy, group } => {
-            let wanted = json!({ "PolicyId": policy::id(client, policy)?, "DetachGroupId": id(client, group)? });
-            client.call("DetachGroupPolicy", &wanted).map(drop)
+            let request = DetachGroupPolicyRequest {
+                policy_id: policy::id(client, policy)?,
+                detach_group_id: id(client, group)?,
+            };
+            client.call(&request).map(drop)
         }
         Groups::Delete { name } => {
-            client.call("DeleteGroup", &json!({ "GroupId": id(client, name)? }))?;
+            client.call(&DeleteGroupRequest { group_id: id(client, name)? })?;
             inform!("Deleted group {name}. Its users were kept.");
             Ok(())
         }
     }
 }
 
-fn change_users(client: &Client, action: &str, group: &str, user: &str) -> Result<()> {
-    let pair = json!({ "GroupId": id(client, group)?, "Uin": uin(client, user)? });
-    client.call(action, &json!({ "Info": [pair] })).map(drop)
+fn membership(client: &Client, group: &str, user: &str) -> Result<GroupIdOfUidInfo> {
+    Ok(GroupIdOfUidInfo { group_id: id(client, group)?, uid: None, uin: Some(uin(client, user)?) })
 }
 
 /// The ID of the group with this name.
-fn id(client: &Client, name: &str) -> Result<Value> {
-    let mut groups = listed(client, "ListGroups", "GroupInfo")?.into_iter();
-    match groups.find(|group| group["GroupName"] == name) {
-        Some(mut group) => Ok(group["GroupId"].take()),
+fn id(client: &Client, name: &str) -> Result<u64> {
+    match client.list(&ListGroupsRequest::default())?.iter().find(|group| group.group_name == name) {
+        Some(group) => Ok(group.group_id),
         None => bail!("group {name} does not exist. List the groups with `cetcd access group list`"),
     }
 }

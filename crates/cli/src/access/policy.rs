@@ -3,13 +3,16 @@
 use std::{io::Read, path::PathBuf};
 
 use anyhow::{Context, Result, bail};
+use cetcd_api::actions::{
+    AttachUserPolicyRequest, CreatePolicyRequest, DeletePolicyRequest, DetachUserPolicyRequest, GetPolicyRequest,
+    ListPoliciesRequest, UpdatePolicyRequest,
+};
 use clap::Subcommand;
-use serde_json::{Value, json};
 
-use super::{listed, uin};
+use super::uin;
 use crate::{
     client::Client,
-    output::{Format, inform, print, print_data, say, text},
+    output::{Format, cells, inform, print_all, print_data, say},
 };
 
 /// Policies.
@@ -55,32 +58,34 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
     match command {
         Policies::Write { name, file } => write(client, name, file),
         Policies::List => {
-            let all = Value::Array(listed(client, "ListPolicies", "List")?);
-            let fields = ["PolicyName", "Attachments", "UpdateTime", "Description"];
-            let rows = all.as_array().into_iter().flatten();
-            let rows = rows.map(|policy| fields.map(|field| text(&policy[field])).to_vec()).collect();
-            print(format, &all, &["name", "users", "changed", "description"], rows)
+            let all = client.list(&ListPoliciesRequest::default())?;
+            print_all(
+                format,
+                &all,
+                ["name", "users", "changed", "description"],
+                |policy| cells!(policy; policy_name, attachments, update_time, description),
+            )
         }
         Policies::Show { name } => {
-            let answer = client.call("GetPolicy", &json!({ "PolicyId": id(client, name)? }))?;
-            let document = text(&answer["PolicyDocument"]);
+            let answer = client.call(&GetPolicyRequest { policy_id: id(client, name)? })?;
+            let document = &answer.policy_document;
             match format {
                 Format::Table => say!("{document}"),
-                Format::Json | Format::Yaml | Format::Name => print_data(format, &serde_json::from_str(&document)?),
+                Format::Json | Format::Yaml | Format::Name => print_data(format, &serde_json::from_str(document)?),
             }
         }
         Policies::Delete { name } => {
-            client.call("DeletePolicy", &json!({ "PolicyId": [id(client, name)?] }))?;
+            client.call(&DeletePolicyRequest { policy_id: vec![id(client, name)?] })?;
             inform!("Deleted policy {name}.");
             Ok(())
         }
         Policies::Attach { policy, user } => {
-            let wanted = json!({ "PolicyId": id(client, policy)?, "AttachUin": uin(client, user)? });
-            client.call("AttachUserPolicy", &wanted).map(drop)
+            let request = AttachUserPolicyRequest { policy_id: id(client, policy)?, attach_uin: uin(client, user)? };
+            client.call(&request).map(drop)
         }
         Policies::Detach { policy, user } => {
-            let wanted = json!({ "PolicyId": id(client, policy)?, "DetachUin": uin(client, user)? });
-            client.call("DetachUserPolicy", &wanted).map(drop)
+            let request = DetachUserPolicyRequest { policy_id: id(client, policy)?, detach_uin: uin(client, user)? };
+            client.call(&request).map(drop)
         }
     }
 }
@@ -94,24 +99,28 @@ fn write(client: &Client, name: &str, file: &PathBuf) -> Result<()> {
         std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?
     };
     if let Some(present) = found(client, name)? {
-        client.call("UpdatePolicy", &json!({ "PolicyId": present, "PolicyDocument": document }))?;
+        client.call(&UpdatePolicyRequest {
+            policy_id: Some(present),
+            policy_document: Some(document),
+            ..Default::default()
+        })?;
         inform!("Updated policy {name}. The change applies immediately wherever the policy is attached.");
     } else {
-        client.call("CreatePolicy", &json!({ "PolicyName": name, "PolicyDocument": document }))?;
+        client.call(&CreatePolicyRequest { policy_name: name.into(), policy_document: document, description: None })?;
         inform!("Created policy {name}. Attach it to a user with `cetcd access policy attach {name} USER`.");
     }
     Ok(())
 }
 
 /// The ID of the policy with this name.
-pub fn id(client: &Client, name: &str) -> Result<Value> {
+pub fn id(client: &Client, name: &str) -> Result<u64> {
     let Some(id) = found(client, name)? else {
         bail!("policy {name} does not exist. List the policies with `cetcd access policy list`");
     };
     Ok(id)
 }
 
-fn found(client: &Client, name: &str) -> Result<Option<Value>> {
-    let mut all = listed(client, "ListPolicies", "List")?.into_iter();
-    Ok(all.find(|policy| policy["PolicyName"] == name).map(|mut policy| policy["PolicyId"].take()))
+fn found(client: &Client, name: &str) -> Result<Option<u64>> {
+    let all = client.list(&ListPoliciesRequest::default())?;
+    Ok(all.iter().find(|policy| policy.policy_name == name).map(|policy| policy.policy_id))
 }

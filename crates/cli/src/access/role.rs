@@ -1,13 +1,17 @@
 //! Roles: what others may do for a while.
 
 use anyhow::{Result, bail};
+use cetcd_api::actions::{
+    AssumeRoleRequest, AttachRolePolicyRequest, CreateRoleRequest, DeleteRoleRequest, DescribeRoleListRequest,
+    GetCallerIdentityRequest, UpdateAssumeRolePolicyRequest,
+};
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use super::{listed, policy};
+use super::policy;
 use crate::{
     client::Client,
-    output::{Format, inform, print, print_data, say, text},
+    output::{Format, cells, inform, print_all, print_data, say},
 };
 
 /// Roles.
@@ -52,43 +56,54 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
     match command {
         Roles::Write { name, trust, login, policy } => {
             let policies = policy.iter().map(|name| policy::id(client, name)).collect::<Result<Vec<_>>>()?;
-            let document = trusting(client, trust, login)?.to_string();
-            let is_there =
-                listed(client, "DescribeRoleList", "List")?.iter().any(|role| role["RoleName"] == name.as_str());
-            let action = if is_there { "UpdateAssumeRolePolicy" } else { "CreateRole" };
-            client.call(action, &json!({ "RoleName": name, "PolicyDocument": document }))?;
+            let policy_document = trusting(client, trust, login)?.to_string();
+            let is_there = client.list(&DescribeRoleListRequest::default())?.iter().any(|role| role.role_name == *name);
+            if is_there {
+                client.call(&UpdateAssumeRolePolicyRequest {
+                    role_name: Some(name.clone()),
+                    role_id: None,
+                    policy_document,
+                })?;
+            } else {
+                client.call(&CreateRoleRequest { role_name: name.clone(), policy_document, ..Default::default() })?;
+            }
             for id in policies {
-                client.call("AttachRolePolicy", &json!({ "PolicyId": id, "AttachRoleName": name }))?;
+                client.call(&AttachRolePolicyRequest {
+                    policy_id: Some(id),
+                    attach_role_name: Some(name.clone()),
+                    ..Default::default()
+                })?;
             }
             inform!("{} role {name}.", if is_there { "Updated" } else { "Created" });
             Ok(())
         }
         Roles::List => {
-            let all = Value::Array(listed(client, "DescribeRoleList", "List")?);
-            let rows = all.as_array().into_iter().flatten();
-            let rows = rows.map(|role| ["RoleName", "RoleArn", "AddTime"].map(|field| text(&role[field])).to_vec());
-            let rows = rows.collect();
-            print(format, &all, &["name", "arn", "created"], rows)
+            let all = client.list(&DescribeRoleListRequest::default())?;
+            print_all(format, &all, ["name", "arn", "created"], |role| cells!(role; role_name, role_arn, add_time))
         }
         Roles::Delete { name } => {
-            client.call("DeleteRole", &json!({ "RoleName": name }))?;
+            client.call(&DeleteRoleRequest { role_name: Some(name.clone()), role_id: None })?;
             inform!("Deleted role {name}.");
             Ok(())
         }
         Roles::Assume { arn, session, duration } => {
-            let wanted = json!({ "RoleArn": arn, "RoleSessionName": session, "DurationSeconds": duration });
-            let answer = client.call("AssumeRole", &wanted)?;
-            let made = &answer["Credentials"];
+            let answer = client.call(&AssumeRoleRequest {
+                role_arn: arn.clone(),
+                role_session_name: session.clone(),
+                duration_seconds: *duration,
+                policy: None,
+            })?;
+            let made = &answer.credentials;
             if format != Format::Table {
-                return print_data(format, &answer);
+                return print_data(format, answer.json());
             }
             say!(
                 "TENCENTCLOUD_SECRET_ID={}\nTENCENTCLOUD_SECRET_KEY={}\nTENCENTCLOUD_TOKEN={}",
-                text(&made["TmpSecretId"]),
-                text(&made["TmpSecretKey"]),
-                text(&made["Token"])
+                made.tmp_secret_id,
+                made.tmp_secret_key,
+                made.token
             )?;
-            inform!("These credentials expire at {}.", text(&answer["Expiration"]));
+            inform!("These credentials expire at {}.", answer.expiration);
             Ok(())
         }
     }
@@ -110,7 +125,7 @@ fn trusting(client: &Client, trust: &[String], logins: &[String]) -> Result<Valu
         let Some((provider, subject)) = login.split_once('=') else {
             bail!("--login must have the form PROVIDER=SUBJECT, such as github=repo:me/app:ref:refs/heads/main");
         };
-        let account = text(&client.call("GetCallerIdentity", &json!({}))?["AccountId"]);
+        let account = client.call(&GetCallerIdentityRequest {})?.account_id.clone();
         statements.push(json!({
             "effect": "allow",
             "action": "name/sts:AssumeRoleWithWebIdentity",

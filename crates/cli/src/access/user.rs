@@ -1,13 +1,17 @@
 //! Sub-users and their key pairs.
 
 use anyhow::Result;
+use cetcd_api::actions::{
+    AddUserRequest, AttachUserPolicyRequest, CreateAccessKeyRequest, DeleteAccessKeyRequest, DeleteUserRequest,
+    ListAccessKeysRequest, ListUsersRequest, UpdateAccessKeyRequest,
+};
 use clap::Subcommand;
 use serde_json::{Value, json};
 
 use super::{policy, uin};
 use crate::{
     client::Client,
-    output::{Format, inform, print, print_data, say, text},
+    output::{Format, cells, inform, print_data, print_items, say, text},
 };
 
 /// Sub-users.
@@ -75,24 +79,27 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
         Users::Create { name, policy, remark } => {
             // A policy that does not exist is said before there is a user without it.
             let policies = policy.iter().map(|name| policy::id(client, name)).collect::<Result<Vec<_>>>()?;
-            let made = client.call("AddUser", &json!({ "Name": name, "Remark": remark, "UseApi": 1 }))?;
-            for id in policies {
-                client.call("AttachUserPolicy", &json!({ "PolicyId": id, "AttachUin": made["Uin"] }))?;
+            let made = client.call(&AddUserRequest {
+                name: name.clone(),
+                remark: remark.clone(),
+                console_login: None,
+                use_api: Some(1),
+            })?;
+            for policy_id in policies {
+                client.call(&AttachUserPolicyRequest { policy_id, attach_uin: made.uin })?;
             }
             if policy.is_empty() {
                 inform!("{name} has no permissions yet. Grant some with `cetcd access policy attach POLICY {name}`.");
             }
-            show_key(format, &made["SecretId"], &made["SecretKey"])
+            show_key(format, made.json_of(|f| f.secret_id), made.json_of(|f| f.secret_key))
         }
         Users::List => {
-            let answer = client.call("ListUsers", &json!({}))?;
-            let rows = answer["Data"].as_array().into_iter().flatten();
-            let rows =
-                rows.map(|user| ["Name", "Uin", "Remark", "CreateTime"].map(|field| text(&user[field])).to_vec());
-            print(format, &answer["Data"], &["name", "number", "remark", "created"], rows.collect())
+            let answer = client.call(&ListUsersRequest {})?;
+            let headings = ["name", "number", "remark", "created"];
+            print_items(format, &answer, |f| f.data, headings, |user| cells!(user; name, uin, remark, create_time))
         }
         Users::Delete { name } => {
-            client.call("DeleteUser", &json!({ "Name": name, "Force": 1 }))?;
+            client.call(&DeleteUserRequest { name: name.clone(), force: Some(1) })?;
             inform!("Deleted user {name}. Its key pairs no longer work.");
             Ok(())
         }
@@ -102,24 +109,33 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
 /// Runs a command about key pairs.
 pub fn run_keys(client: &Client, command: &Keys, format: Format) -> Result<()> {
     let change = |user: &str, secret_id: &str, status: &str| {
-        let wanted = json!({ "TargetUin": uin(client, user)?, "AccessKeyId": secret_id, "Status": status });
-        client.call("UpdateAccessKey", &wanted).map(drop)
+        let target_uin = Some(uin(client, user)?);
+        client
+            .call(&UpdateAccessKeyRequest { target_uin, access_key_id: secret_id.into(), status: status.into() })
+            .map(drop)
     };
     match command {
         Keys::Create { user } => {
-            let made = client.call("CreateAccessKey", &json!({ "TargetUin": uin(client, user)? }))?;
-            show_key(format, &made["AccessKey"]["AccessKeyId"], &made["AccessKey"]["SecretAccessKey"])
+            let made = client.call(&CreateAccessKeyRequest { target_uin: Some(uin(client, user)?) })?;
+            let key = made.part(|f| f.access_key);
+            show_key(format, key.json_of(|f| f.access_key_id), key.json_of(|f| f.secret_access_key))
         }
         Keys::List { user } => {
-            let answer = client.call("ListAccessKeys", &json!({ "TargetUin": uin(client, user)? }))?;
-            let rows = answer["AccessKeys"].as_array().into_iter().flatten();
-            let rows = rows.map(|key| ["AccessKeyId", "Status", "CreateTime"].map(|field| text(&key[field])).to_vec());
-            print(format, &answer["AccessKeys"], &["secret id", "status", "created"], rows.collect())
+            let answer = client.call(&ListAccessKeysRequest { target_uin: Some(uin(client, user)?) })?;
+            let headings = ["secret id", "status", "created"];
+            print_items(
+                format,
+                &answer,
+                |f| f.access_keys,
+                headings,
+                |key| cells!(key; access_key_id, status, create_time),
+            )
         }
         Keys::Disable { user, secret_id } => change(user, secret_id, "Inactive"),
         Keys::Enable { user, secret_id } => change(user, secret_id, "Active"),
         Keys::Delete { user, secret_id } => {
-            client.call("DeleteAccessKey", &json!({ "TargetUin": uin(client, user)?, "AccessKeyId": secret_id }))?;
+            let target_uin = Some(uin(client, user)?);
+            client.call(&DeleteAccessKeyRequest { target_uin, access_key_id: secret_id.clone() })?;
             Ok(())
         }
     }

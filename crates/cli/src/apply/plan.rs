@@ -1,60 +1,83 @@
 //! From a document and what is in force to the requests that make them equal. No I/O.
 
 use anyhow::{Result, bail, ensure};
+use cetcd_api::{
+    Record,
+    actions::{CreateEtcdInstanceRequest, ModifyEtcdSettingsRequest},
+    structures::{EtcdAdvancedSettings, EtcdSecuritySettings},
+    values::AutoUpgrade,
+};
 use cetcd_core::EtcdVersion;
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::{Map, Value};
 
-pub const SETTINGS: &str = "ModifyEtcdSettings";
-const ATTRIBUTE: &str = "ModifyEtcdAttribute";
-const CONFIGURATION: &str = "ModifyEtcdConfiguration";
+use crate::names::INSTANCE_ID;
+
+/// The action that changes an existing instance.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Update {
+    Attribute,
+    Configuration,
+    Protect,
+    Resize,
+    Settings,
+    Unprotect,
+    Upgrade,
+}
+
+const CREATE: <CreateEtcdInstanceRequest as Record>::Fields = CreateEtcdInstanceRequest::FIELD;
+const SETTINGS: <ModifyEtcdSettingsRequest as Record>::Fields = ModifyEtcdSettingsRequest::FIELD;
+const ADVANCED: <EtcdAdvancedSettings as Record>::Fields = EtcdAdvancedSettings::FIELD;
+const SECURITY: <EtcdSecuritySettings as Record>::Fields = EtcdSecuritySettings::FIELD;
+
+/// The field that identifies a document's instance.
+pub const NAME: &str = CREATE.name.name;
+/// The field that has the etcd version.
+pub const VERSION: &str = CREATE.etcd_version.name;
 
 /// How a field of an instance that exists is changed.
 #[derive(Clone, Copy)]
 enum Changed {
     /// By this action, which has a parameter of the same name.
-    By(&'static str),
-    /// By [`SETTINGS`]; CreateEtcdInstance does not take it.
+    By(Update),
+    /// By ModifyEtcdSettings; CreateEtcdInstance does not take it.
     AfterCreation,
     /// By one action for `true` and one for `false`.
-    Switch(&'static str, &'static str),
+    Switch(Update, Update),
     /// It stays what it was at the creation.
     Never,
 }
 
 /// The fields that are compared, in the order in which they are changed. What is in force has each under its last name.
-const FIELDS: [(&str, Changed); 21] = [
-    ("/VpcId", Changed::Never),
-    ("/ServiceSubnetId", Changed::Never),
-    ("/AdvancedSettings/SecuritySettings/Https", Changed::Never),
-    ("/AdvancedSettings/SecuritySettings/ClientCertAuth", Changed::Never),
-    (
-        "/DeletionProtection",
-        Changed::Switch("EnableEtcdInstanceDeletionProtection", "DisableEtcdInstanceDeletionProtection"),
-    ),
-    ("/Description", Changed::By(ATTRIBUTE)),
-    ("/SubnetIds", Changed::By(ATTRIBUTE)),
-    ("/Size", Changed::By("ResizeEtcdInstance")),
-    ("/DiskSize", Changed::By(SETTINGS)),
-    ("/AdvancedSettings/CustomDomains", Changed::By(SETTINGS)),
-    ("/AdvancedSettings/CustomIPs", Changed::By(SETTINGS)),
-    ("/MaxRequestBytes", Changed::AfterCreation),
-    ("/MaxTxnOps", Changed::AfterCreation),
-    ("/SnapshotCount", Changed::AfterCreation),
-    ("/HeartbeatInterval", Changed::AfterCreation),
-    ("/ElectionTimeout", Changed::AfterCreation),
-    ("/MaintenanceWindow", Changed::AfterCreation),
-    ("/AutoUpgrade", Changed::AfterCreation),
-    ("/AdvancedSettings/AutoCompactionSettings", Changed::By(CONFIGURATION)),
-    ("/ChargeType", Changed::By(CONFIGURATION)),
-    ("/EtcdVersion", Changed::By("UpgradeEtcdInstance")),
+const FIELDS: [(&[&str], Changed); 21] = [
+    (&[CREATE.vpc_id.name], Changed::Never),
+    (&[CREATE.service_subnet_id.name], Changed::Never),
+    (&[CREATE.advanced_settings.name, ADVANCED.security_settings.name, SECURITY.https.name], Changed::Never),
+    (&[CREATE.advanced_settings.name, ADVANCED.security_settings.name, SECURITY.client_cert_auth.name], Changed::Never),
+    (&[CREATE.deletion_protection.name], Changed::Switch(Update::Protect, Update::Unprotect)),
+    (&[CREATE.description.name], Changed::By(Update::Attribute)),
+    (&[CREATE.subnet_ids.name], Changed::By(Update::Attribute)),
+    (&[CREATE.size.name], Changed::By(Update::Resize)),
+    (&[CREATE.disk_size.name], Changed::By(Update::Settings)),
+    (&[CREATE.advanced_settings.name, ADVANCED.custom_domains.name], Changed::By(Update::Settings)),
+    (&[CREATE.advanced_settings.name, ADVANCED.custom_ips.name], Changed::By(Update::Settings)),
+    (&[SETTINGS.max_request_bytes.name], Changed::AfterCreation),
+    (&[SETTINGS.max_txn_ops.name], Changed::AfterCreation),
+    (&[SETTINGS.snapshot_count.name], Changed::AfterCreation),
+    (&[SETTINGS.heartbeat_interval.name], Changed::AfterCreation),
+    (&[SETTINGS.election_timeout.name], Changed::AfterCreation),
+    (&[SETTINGS.maintenance_window.name], Changed::AfterCreation),
+    (&[SETTINGS.auto_upgrade.name], Changed::AfterCreation),
+    (&[CREATE.advanced_settings.name, ADVANCED.auto_compaction_settings.name], Changed::By(Update::Configuration)),
+    (&[CREATE.charge_type.name], Changed::By(Update::Configuration)),
+    (&[CREATE.etcd_version.name], Changed::By(Update::Upgrade)),
 ];
 
 /// Fields that count at the creation only, and the command that changes each later.
-pub const AT_CREATION: [(&str, &str); 3] = [
-    ("/AdvancedSettings/BackupSettings", "cetcd policy"),
-    ("/AdvancedSettings/MonitorSettings", "cetcd prometheus"),
-    ("/ChargePrepaid", "cetcd renew"),
+pub const AT_CREATION: [(&[&str], &str); 3] = [
+    (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd policy"),
+    (&[CREATE.advanced_settings.name, ADVANCED.monitor_settings.name], "cetcd prometheus"),
+    (&[CREATE.charge_prepaid.name], "cetcd renew"),
 ];
 
 /// A field that is not as the document has it.
@@ -70,30 +93,35 @@ pub struct Difference {
 #[derive(Debug, Default)]
 pub struct Plan {
     pub differences: Vec<Difference>,
-    pub requests: Vec<(&'static str, Value)>,
+    pub requests: Vec<(Update, Map<String, Value>)>,
 }
 
 /// The parameters of CreateEtcdInstance in a document, and those that only ModifyEtcdSettings takes.
-pub fn split(document: &Value) -> (Value, Value) {
+pub fn split(document: &Value) -> (Map<String, Value>, Map<String, Value>) {
     let is_setting =
-        |name: &str| FIELDS.iter().any(|(path, how)| &path[1..] == name && matches!(how, Changed::AfterCreation));
+        |name: &str| FIELDS.iter().any(|(path, how)| *path == [name] && matches!(how, Changed::AfterCreation));
     let fields = document.as_object().cloned().unwrap_or_default();
     let (settings, creation) = fields.into_iter().partition(|(name, _)| is_setting(name));
-    (Value::Object(creation), Value::Object(settings))
+    (creation, settings)
+}
+
+/// The value at a path of field names.
+pub fn at<'a>(document: &'a Value, path: &[&str]) -> Option<&'a Value> {
+    path.iter().try_fold(document, |value, name| value.get(name))
 }
 
 /// Compares. What the document leaves out stays as it is.
 pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
     let mut plan = Plan::default();
     for (path, how) in FIELDS {
-        let field = path.rsplit('/').next().unwrap_or_default();
-        let (from, Some(to)) = (&in_force[field], document.pointer(path)) else { continue };
-        if to.is_null() || from == to || (field == "EtcdVersion" && has_version(in_force, to)) {
+        let field = path.last().copied().unwrap_or_default();
+        let (from, Some(to)) = (&in_force[field], at(document, path)) else { continue };
+        if to.is_null() || from == to || (field == VERSION && has_version(in_force, to)) {
             continue;
         }
         let (action, is_parameter) = match how {
             Changed::By(action) => (action, true),
-            Changed::AfterCreation => (SETTINGS, true),
+            Changed::AfterCreation => (Update::Settings, true),
             Changed::Switch(on, off) => {
                 ensure!(to.is_boolean(), "{field} must be true or false, without quotes");
                 (if *to == true { on } else { off }, false)
@@ -103,10 +131,10 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
             }
         };
         if plan.requests.last().is_none_or(|(last, _)| *last != action) {
-            plan.requests.push((action, json!({ "InstanceId": in_force["InstanceId"] })));
+            plan.requests.push((action, Map::from_iter([(INSTANCE_ID.to_owned(), in_force[INSTANCE_ID].clone())])));
         }
         if let Some((_, parameters)) = plan.requests.last_mut().filter(|_| is_parameter) {
-            parameters[field] = to.clone();
+            parameters.insert(field.to_owned(), to.clone());
         }
         plan.differences.push(Difference { field: field.to_owned(), from: from.clone(), to: to.clone() });
     }
@@ -116,14 +144,19 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
 /// Whether it runs that version, or a later patch of it that came by itself.
 fn has_version(in_force: &Value, wanted: &Value) -> bool {
     let version = |value: &Value| value.as_str()?.parse::<EtcdVersion>().ok();
-    version(&in_force["EtcdVersion"]).zip(version(wanted)).is_some_and(|(runs, wanted)| {
-        runs == wanted || (in_force["AutoUpgrade"] == "patch" && runs.minor == wanted.minor && runs > wanted)
+    version(&in_force[VERSION]).zip(version(wanted)).is_some_and(|(runs, wanted)| {
+        runs == wanted
+            || (in_force[SETTINGS.auto_upgrade.name] == AutoUpgrade::Patch.as_str()
+                && runs.minor == wanted.minor
+                && runs > wanted)
     })
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
+    use serde_json::json;
+
     use super::*;
 
     fn in_force() -> Value {
@@ -135,8 +168,38 @@ mod tests {
         let plan = compare(&json!({ "Size": 3, "DiskSize": 30, "MaxTxnOps": 256 }), &in_force()).unwrap();
         assert_eq!(
             plan.requests,
-            [(SETTINGS, json!({ "InstanceId": "etcd-abcd1234", "DiskSize": 30, "MaxTxnOps": 256 }))]
+            [(
+                Update::Settings,
+                json!({ "InstanceId": "etcd-abcd1234", "DiskSize": 30, "MaxTxnOps": 256 }).as_object().unwrap().clone()
+            )]
         );
+    }
+
+    #[test]
+    fn compared_fields_have_the_same_name_in_responses_and_updates() {
+        use cetcd_api::{FieldInfo, actions, structures::Etcd};
+
+        let shown = [
+            Etcd::TABLE,
+            actions::DescribeEtcdConfigurationResponse::TABLE,
+            EtcdSecuritySettings::TABLE,
+            actions::DescribeEtcdChargeResponse::TABLE,
+        ]
+        .concat();
+        for (path, how) in FIELDS {
+            let name = *path.last().unwrap();
+            let is_in = |table: &[FieldInfo]| table.iter().any(|field| field.name == name);
+            assert!(name == VERSION || is_in(&shown), "{name}");
+            let request = match how {
+                Changed::By(Update::Attribute) => actions::ModifyEtcdAttributeRequest::TABLE,
+                Changed::By(Update::Configuration) => actions::ModifyEtcdConfigurationRequest::TABLE,
+                Changed::By(Update::Resize) => actions::ResizeEtcdInstanceRequest::TABLE,
+                Changed::By(Update::Upgrade) => actions::UpgradeEtcdInstanceRequest::TABLE,
+                Changed::By(_) | Changed::AfterCreation => ModifyEtcdSettingsRequest::TABLE,
+                Changed::Switch(..) | Changed::Never => continue,
+            };
+            assert!(is_in(request), "{name}");
+        }
     }
 
     #[test]

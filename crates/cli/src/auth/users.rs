@@ -3,18 +3,21 @@
 use std::{fmt, str::FromStr};
 
 use anyhow::{Context, Result};
+use cetcd_api::{
+    actions::{
+        DeleteEtcdRoleRequest, DeleteEtcdUserRequest, DescribeEtcdRolesRequest, DescribeEtcdUsersRequest,
+        SetEtcdRoleRequest, SetEtcdUserRequest,
+    },
+    structures::{EtcdPermission, EtcdRole},
+};
 use clap::Subcommand;
 use secrecy::ExposeSecret;
-use serde_json::{Map, Value, json};
 
 use super::{from_stdin, from_terminal};
 use crate::{
     client::Client,
-    output::{Format, inform, print, text},
+    output::{Format, inform, print_all},
 };
-
-/// The most users or roles that one answer has.
-const PAGE: usize = 100;
 
 /// Users of a cluster.
 #[derive(Debug, Subcommand)]
@@ -100,22 +103,27 @@ impl FromStr for Grant {
 }
 
 impl Grant {
-    fn with(&self, scope: &str) -> Value {
-        json!({ "Type": self.kind, "Key": self.key, "Scope": scope })
+    fn with(&self, scope: &str) -> EtcdPermission {
+        EtcdPermission {
+            kind: self.kind.clone(),
+            key: self.key.clone(),
+            scope: Some(scope.to_owned()),
+            ..Default::default()
+        }
     }
 }
 
 /// A permission in a line.
-struct Shown<'a>(&'a Value);
+struct Shown<'a>(&'a EtcdPermission);
 
 impl fmt::Display for Shown<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let [kind, key, end] = ["Type", "Key", "RangeEnd"].map(|field| text(&self.0[field]));
+        let EtcdPermission { kind, key, scope, range_end, .. } = self.0;
         write!(f, "{kind} {key}")?;
-        match self.0["Scope"].as_str() {
+        match scope.as_deref() {
             Some("prefix") => write!(f, "*"),
             Some("onward") => write!(f, " and all later keys"),
-            Some("range") => write!(f, " up to {end}"),
+            Some("range") => write!(f, " up to {}", range_end.as_deref().unwrap_or_default()),
             _ => Ok(()),
         }
     }
@@ -125,16 +133,10 @@ impl fmt::Display for Shown<'_> {
 pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
     match command {
         Users::List { id } => {
-            let users = listed(client, "DescribeEtcdUsers", "Users", id)?;
-            let row = |user: &Value| vec![text(&user["Name"]), joined(&user["Roles"], text)];
-            let rows = users.iter().map(row).collect();
-            print(format, &Value::Array(users.clone()), &["name", "roles"], rows)
+            let users = client.list(&DescribeEtcdUsersRequest { instance_id: id.into(), ..Default::default() })?;
+            print_all(format, &users, ["name", "roles"], |user| [user.name.clone(), user.roles.join(", ")])
         }
         Users::Set { id, name, roles, no_roles, password, password_stdin } => {
-            let mut wanted = Map::from_iter([("InstanceId".to_owned(), json!(id)), ("Name".to_owned(), json!(name))]);
-            if *no_roles || !roles.is_empty() {
-                wanted.insert("Roles".to_owned(), json!(roles));
-            }
             let password = match (password_stdin, password) {
                 (true, _) => Some(from_stdin()?),
                 (_, true) => {
@@ -142,10 +144,12 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
                 }
                 _ => None,
             };
-            if let Some(password) = &password {
-                wanted.insert("Password".to_owned(), password.expose_secret().into());
-            }
-            client.call("SetEtcdUser", &Value::Object(wanted))?;
+            client.call(&SetEtcdUserRequest {
+                instance_id: id.into(),
+                name: name.clone(),
+                password: password.as_ref().map(|password| password.expose_secret().to_owned()),
+                roles: (*no_roles || !roles.is_empty()).then(|| roles.clone()),
+            })?;
             if password.is_none() {
                 inform!(
                     "{name} can log in with a client certificate and no password. Issue one with `cetcd credentials \
@@ -155,7 +159,7 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             Ok(())
         }
         Users::Delete { id, name } => {
-            client.call("DeleteEtcdUser", &json!({ "InstanceId": id, "Name": name })).map(drop)
+            client.call(&DeleteEtcdUserRequest { instance_id: id.into(), name: name.clone() }).map(drop)
         }
     }
 }
@@ -164,31 +168,20 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
 pub fn run_roles(client: &Client, command: &Roles, format: Format) -> Result<()> {
     match command {
         Roles::List { id } => {
-            let roles = listed(client, "DescribeEtcdRoles", "Roles", id)?;
-            let allowed = |role: &Value| match text(&role["Name"]).as_str() {
+            let roles = client.list(&DescribeEtcdRolesRequest { instance_id: id.into(), ..Default::default() })?;
+            let allowed = |role: &EtcdRole| match role.name.as_str() {
                 "root" => "everything".to_owned(),
-                _ => joined(&role["Permissions"], |permission| Shown(permission).to_string()),
+                _ => role.permissions.iter().map(|one| Shown(one).to_string()).collect::<Vec<_>>().join(", "),
             };
-            let rows = roles.iter().map(|role| vec![text(&role["Name"]), allowed(role)]).collect();
-            print(format, &Value::Array(roles.clone()), &["name", "allows"], rows)
+            print_all(format, &roles, ["name", "allows"], |role| [role.name.clone(), allowed(role)])
         }
         Roles::Set { id, name, prefixes, keys } => {
             let prefixes = prefixes.iter().map(|grant| grant.with("prefix"));
-            let permissions: Vec<Value> = prefixes.chain(keys.iter().map(|grant| grant.with("key"))).collect();
-            let wanted = json!({ "InstanceId": id, "Name": name, "Permissions": permissions });
-            client.call("SetEtcdRole", &wanted).map(drop)
+            let permissions = prefixes.chain(keys.iter().map(|grant| grant.with("key"))).collect();
+            client.call(&SetEtcdRoleRequest { instance_id: id.into(), name: name.clone(), permissions }).map(drop)
         }
         Roles::Delete { id, name } => {
-            client.call("DeleteEtcdRole", &json!({ "InstanceId": id, "Name": name })).map(drop)
+            client.call(&DeleteEtcdRoleRequest { instance_id: id.into(), name: name.clone() }).map(drop)
         }
     }
-}
-
-fn joined(list: &Value, shown: impl Fn(&Value) -> String) -> String {
-    list.as_array().into_iter().flatten().map(shown).collect::<Vec<_>>().join(", ")
-}
-
-/// All that an action lists of an instance, from every page.
-fn listed(client: &Client, action: &str, field: &str, id: &str) -> Result<Vec<Value>> {
-    client.list(action, &json!({ "InstanceId": id }), field, PAGE)
 }

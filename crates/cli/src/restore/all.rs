@@ -13,6 +13,11 @@ use std::{
 };
 
 use anyhow::{Context, Result, bail, ensure};
+use cetcd_api::{
+    actions::{DescribeEtcdHealthRequest, DescribeEtcdRegionsRequest, RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest},
+    structures::{Etcd, EtcdTaskInfo, RegionInstance},
+};
+use cetcd_client::Reply;
 use cetcd_core::{Instance, task::TaskKind};
 use cetcd_service::{
     Accounts, Credentials,
@@ -20,10 +25,9 @@ use cetcd_service::{
 };
 use cetcd_store::records;
 use serde::Serialize;
-use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
-use super::{ACTION, has_gone_bad, newest_good, scan};
+use super::{has_gone_bad, newest_good, scan};
 use crate::{
     Global,
     change::{Wait, tasks, trouble},
@@ -73,18 +77,18 @@ struct Line {
 /// Restores the lost instances, and prints a line for every instance.
 pub fn run(global: &Global, wait: &Wait) -> Result<()> {
     let client = Client::open(global)?;
-    let regions = client.call("DescribeEtcdRegions", &json!({}))?;
+    let regions = client.call(&DescribeEtcdRegionsRequest {})?;
     let (mut targets, mut unlisted) = (Vec::new(), Vec::new());
     let mut accounts = vec![("your account".to_owned(), client.confirmed())];
     accounts.extend(other_accounts(global, &client, &mut unlisted));
     for (account, client) in &accounts {
-        if let Err(error) = list(client, items(&regions["Regions"]), &mut targets) {
+        if let Err(error) = list(client, regions.regions.as_deref().unwrap_or_default(), &mut targets) {
             unlisted.push(format!("the instances of {account} cannot be listed: {error:#}"));
         }
     }
     if !targets.is_empty() {
         inform!("Instances to check: {}. Only those that have lost all their data are restored.", targets.len());
-        client.confirm(ACTION)?;
+        client.confirm::<RestoreEtcdSnapshot>()?;
     }
     let lines = restore_each(&targets, wait);
     let data = serde_json::to_value(&lines)?;
@@ -129,11 +133,11 @@ fn other_accounts(global: &Global, client: &Client, unlisted: &mut Vec<String>) 
     clients
 }
 
-fn list(client: &Client, regions: &[Value], targets: &mut Vec<Target>) -> Result<()> {
+fn list(client: &Client, regions: &[RegionInstance], targets: &mut Vec<Target>) -> Result<()> {
     let (mut denied, mut is_allowed_anywhere) = (None, false);
     for region in regions {
-        let client = Arc::new(client.in_region(&text(&region["RegionName"])));
-        let found = match names::instances(&client, &json!({})) {
+        let client = Arc::new(client.in_region(region.region_name.as_deref().unwrap_or_default()));
+        let found = match names::instances(&client) {
             // A policy may limit the caller to some regions.
             Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { code, .. }) if code.contains("Unauthorized")) =>
             {
@@ -143,10 +147,10 @@ fn list(client: &Client, regions: &[Value], targets: &mut Vec<Target>) -> Result
             found => found?,
         };
         is_allowed_anywhere = true;
-        let target = |one: &Value| Target {
+        let target = |one: &Reply<Etcd>| Target {
             client: Arc::clone(&client),
-            id: text(&one["InstanceId"]),
-            name: text(&one["Name"]),
+            id: one.instance_id.clone(),
+            name: one.name.clone(),
         };
         targets.extend(found.iter().map(target));
     }
@@ -178,7 +182,7 @@ fn restore_each(targets: &[Target], wait: &Wait) -> Vec<Line> {
 enum Need {
     Nothing(&'static str),
     /// A restore is already running, as this task.
-    Patience(Value),
+    Patience(Box<Reply<EtcdTaskInfo>>),
     Restore,
 }
 
@@ -200,7 +204,7 @@ impl Target {
         loop {
             let (task, requested) = match self.need(wait)? {
                 Need::Nothing(why) => return Ok((Outcome::Skipped, why.to_owned())),
-                Need::Patience(task) => (task, None),
+                Need::Patience(task) => (*task, None),
                 Need::Restore => {
                     if let Some(name) = scan(client, id)? {
                         tried.push(name);
@@ -208,7 +212,11 @@ impl Target {
                     }
                     let name = newest_good(client, id, tried)?;
                     tried.push(name.clone());
-                    client.call(ACTION, &json!({ "InstanceId": id, "SnapshotName": name }))?;
+                    client.call(&RestoreEtcdSnapshotRequest {
+                        instance_id: id.into(),
+                        snapshot_name: name.clone(),
+                        ..Default::default()
+                    })?;
                     inform!("{}: restoring {name}", self.name);
                     (self.last_restore()?.context("the service accepted the restore but lists no task")?, Some(name))
                 }
@@ -231,18 +239,17 @@ impl Target {
     fn need(&self, wait: &Wait) -> Result<Need> {
         let (id, began) = (&self.id, Instant::now());
         loop {
-            if let Some(task) = self.last_restore()?.filter(|task| task["LifeState"] == "process") {
-                return Ok(Need::Patience(task));
+            if let Some(task) = self.last_restore()?.filter(|task| task.life_state == "process") {
+                return Ok(Need::Patience(Box::new(task)));
             }
-            let status = text(&self.client.instance(id)?["Status"]);
-            let health = self.client.call("DescribeEtcdHealth", &json!({ "InstanceId": id }))?;
-            let condition = |kind: &str| items(&health["Conditions"]).iter().find(|one| one["Type"] == kind);
-            let blocker = match (condition("MembersObserved").filter(|one| one["Holds"] == false), condition("Quorum"))
-            {
+            let status = self.client.instance(id)?.status.clone();
+            let health = self.client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
+            let condition = |kind: &str| health.conditions.iter().flatten().find(|one| one.kind == kind);
+            let blocker = match (condition("MembersObserved").filter(|one| !one.holds), condition("Quorum")) {
                 _ if status == "deleting" => return Ok(Need::Nothing("it is being deleted")),
-                _ if health["DataLost"] == true => return Ok(Need::Restore),
-                (Some(unobserved), _) => format!("its state is unknown: {}", text(&unobserved["Reason"])),
-                (None, Some(quorum)) if quorum["Holds"] == true => return Ok(Need::Nothing("it has a quorum")),
+                _ if health.data_lost => return Ok(Need::Restore),
+                (Some(unobserved), _) => format!("its state is unknown: {}", unobserved.reason),
+                (None, Some(quorum)) if quorum.holds => return Ok(Need::Nothing("it has a quorum")),
                 (None, Some(_)) => format!(
                     "it has no quorum, but a member may have newer data than any snapshot; see `cetcd status {id}`, \
                      or discard that data with `cetcd snapshot restore {id} --latest --replace`"
@@ -256,25 +263,25 @@ impl Target {
         }
     }
 
-    fn last_restore(&self) -> Result<Option<Value>> {
+    fn last_restore(&self) -> Result<Option<Reply<EtcdTaskInfo>>> {
         Ok(tasks(&self.client, &self.id)?
             .into_iter()
-            .find(|task| task["TaskType"] == TaskKind::RestoreRemoteSnapshot.as_str()))
+            .find(|task| task.task_type == TaskKind::RestoreRemoteSnapshot.as_str()))
     }
 
     /// Waits until the task finishes. Returns the reason if it failed.
-    fn await_task(&self, task: &Value, wait: &Wait) -> Result<Option<String>> {
+    fn await_task(&self, task: &EtcdTaskInfo, wait: &Wait) -> Result<Option<String>> {
         let began = Instant::now();
         loop {
             let all = tasks(&self.client, &self.id)?;
             let now = all
                 .iter()
-                .find(|one| one["TaskID"] == task["TaskID"])
+                .find(|one| one.task_id == task.task_id)
                 .context("the service no longer lists the restore task, so its result is unknown")?;
-            if now["LifeState"] == "failed" {
+            if now.life_state == "failed" {
                 return Ok(Some(format!("the restore failed. {}", trouble(&self.client, now)?)));
             }
-            if now["LifeState"] != "process" {
+            if now.life_state != "process" {
                 return Ok(None);
             }
             if began.elapsed() > Duration::from_secs(wait.timeout) {

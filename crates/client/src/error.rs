@@ -1,0 +1,49 @@
+//! The client's errors.
+
+/// Why a call did not succeed.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The API returned an error.
+    #[error("{code}: {message} (request {request_id})")]
+    Refused {
+        /// The error code. A newer server may send one that [`cetcd_api::Code`] lacks.
+        code: String,
+        /// The error message.
+        message: String,
+        /// The ID of the request in the service's log.
+        request_id: String,
+    },
+    /// The request was a dry run, and the change would have succeeded.
+    #[error("dry run: the request would succeed. Nothing was changed")]
+    DryRun,
+    /// No response of the API arrived.
+    #[error(
+        "cannot reach the service at {endpoint}: {reason}\nStart it with `cetcd serve` (or `systemctl start cetcd` \
+         if you installed the package), or select another service with --endpoint"
+    )]
+    Unreachable {
+        /// The URL of the API.
+        endpoint: String,
+        /// The cause.
+        reason: String,
+    },
+    /// A request or response does not have the declared types. The parser's message is left out: it may quote a secret.
+    #[error("the {part} of {action} does not match the API of this release. Use the same release as the server")]
+    Mismatch {
+        /// `request` or `response`.
+        part: &'static str,
+        /// The name of the action.
+        action: &'static str,
+    },
+}
+
+/// Why CA certificates cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum CaError {
+    /// The text cannot be parsed.
+    #[error("the file is not in PEM format: {0}")]
+    NotPem(String),
+    /// The text has no certificate.
+    #[error("the file contains no certificate")]
+    NoCertificate,
+}

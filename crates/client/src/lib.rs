@@ -1,0 +1,183 @@
+//! A typed, blocking client of the API. It signs requests with TC3 and sends them as JSON.
+//!
+//! ```no_run
+//! use cetcd_api::actions::{DescribeEtcdInstances, DescribeEtcdInstancesRequest};
+//!
+//! fn count(client: &cetcd_client::Client) -> Result<u64, cetcd_client::Error> {
+//!     Ok(client.call::<DescribeEtcdInstances>(&DescribeEtcdInstancesRequest::default())?.total_count)
+//! }
+//! ```
+//!
+//! The compiler can also infer the action from the request.
+
+mod document;
+mod error;
+mod paging;
+mod reply;
+#[cfg(test)]
+mod tests;
+mod transport;
+
+use std::time::Duration;
+
+use cetcd_api::{Action, ActionInfo, Code, DRY_RUN, Product, REQUEST_ID, RequestOf};
+use cetcd_signature::tc3::{Sign, sign};
+use secrecy::{ExposeSecret, SecretString};
+use serde_json::{Map, Value};
+
+pub use document::Document;
+pub use error::{CaError, Error};
+pub use paging::Paged;
+pub use reply::{List, Reply};
+use transport::Transport;
+
+/// A key pair that signs requests.
+#[derive(Debug, Clone)]
+pub struct Key {
+    /// The public half.
+    pub secret_id: String,
+    /// The secret half.
+    pub secret_key: SecretString,
+    /// The token of a temporary key pair.
+    pub token: Option<SecretString>,
+}
+
+/// Calls one service, as one user, in one region. Clones share their connections.
+#[derive(Clone)]
+pub struct Client {
+    transport: Transport,
+    endpoint: String,
+    /// Signs the requests.
+    pub key: Key,
+    /// The region of the requests.
+    pub region: String,
+    /// The language of the service's messages, such as `zh-CN`.
+    pub language: Option<String>,
+    /// Whether to add `DryRun` to every action that [takes it](ActionInfo::takes_dry_run). A change that would succeed
+    /// then returns [`Error::DryRun`].
+    pub dry_run: bool,
+}
+
+impl Client {
+    /// A client of the API at the URL `endpoint`, which has no trailing slash. It trusts the certificates in `ca_pem`,
+    /// or the machine's own if that is `None`.
+    pub fn new(endpoint: &str, ca_pem: Option<&[u8]>, key: Key, region: &str) -> Result<Self, CaError> {
+        let (endpoint, region) = (endpoint.to_owned(), region.to_owned());
+        Ok(Self { transport: Transport::new(ca_pem)?, endpoint, key, region, language: None, dry_run: false })
+    }
+
+    /// The URL of the API.
+    pub fn endpoint(&self) -> &str {
+        &self.endpoint
+    }
+
+    /// Calls an action. A rate-limited request is retried once, after a second.
+    pub fn call<A: Action>(&self, request: &impl RequestOf<A>) -> Result<Reply<A::Response>, Error> {
+        self.typed::<A>(parameters(request)?)
+    }
+
+    /// Checks a change without making it.
+    pub fn check<A: Action>(&self, request: &impl RequestOf<A>) -> Result<(), Error> {
+        let mut parameters = parameters(request)?;
+        parameters.insert(DRY_RUN.name.to_owned(), true.into());
+        match self.call_raw(A::INFO.name, parameters) {
+            Ok(_) | Err(Error::DryRun) => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Returns the response for the last page, with the items of all pages. The request's own paging is ignored.
+    pub fn pages<A: Paged>(&self, request: &impl RequestOf<A>) -> Result<Reply<A::Response>, Error> {
+        let (mut parameters, mut all, mut index) = (parameters(request)?, Vec::new(), 0);
+        loop {
+            parameters.extend(A::page(index).map(|(name, value)| (name.to_owned(), value.into())));
+            let Reply { value, mut json } = self.typed::<A>(parameters.clone())?;
+            all.extend(json[A::ITEMS.name].as_array().into_iter().flatten().cloned());
+            if (A::ITEMS.get)(&value).items().len() < A::PAGE_SIZE {
+                json[A::ITEMS.name] = all.into();
+                return reply::<A>(json);
+            }
+            index += 1;
+        }
+    }
+
+    /// Returns the items of all pages.
+    pub fn list<A: Paged>(&self, request: &impl RequestOf<A>) -> Result<Vec<Reply<A::Item>>, Error> {
+        Ok(self.pages(request)?.items(|_| A::ITEMS))
+    }
+
+    /// Calls an action that a user named, which this release may not know. Returns the JSON under `Response`.
+    pub fn call_raw(&self, action: &str, mut parameters: Map<String, Value>) -> Result<Value, Error> {
+        let info = cetcd_api::find(action);
+        if self.dry_run && info.is_none_or(ActionInfo::takes_dry_run) {
+            parameters.insert(DRY_RUN.name.to_owned(), true.into());
+        }
+        let (product, body) = (info.map_or(Product::Cetcd, |info| info.product), Value::Object(parameters).to_string());
+        match self.send(action, product, body.as_bytes()) {
+            // The limit counts by the second, and a request that it refuses has done nothing.
+            Err(Error::Refused { code, .. }) if code.starts_with(Code::RequestLimitExceeded.as_str()) => {
+                std::thread::park_timeout(Duration::from_secs(1));
+                self.send(action, product, body.as_bytes())
+            }
+            result => result,
+        }
+    }
+
+    fn typed<A: Action>(&self, parameters: Map<String, Value>) -> Result<Reply<A::Response>, Error> {
+        reply::<A>(self.call_raw(A::INFO.name, parameters)?)
+    }
+
+    fn send(&self, action: &str, product: Product, body: &[u8]) -> Result<Value, Error> {
+        let host = self.endpoint.split_once("://").map_or(self.endpoint.as_str(), |(_, host)| host);
+        // A proxy may serve the API under a path, which is not signed.
+        let host = host.split('/').next().unwrap_or_default();
+        let signed = sign(
+            &Sign {
+                method: "POST",
+                host,
+                query: "",
+                content_type: "application/json",
+                body,
+                sign_body: true,
+                action,
+                version: product.version(),
+                region: &self.region,
+                service: product.name(),
+                timestamp: jiff::Timestamp::now().as_second(),
+            },
+            &self.key.secret_id,
+            self.key.secret_key.expose_secret(),
+        );
+        let mut headers: Vec<(&str, &str)> = signed.iter().map(|(name, value)| (*name, value.as_str())).collect();
+        headers.extend(self.language.as_deref().map(|language| ("X-TC-Language", language)));
+        headers.extend(self.key.token.as_ref().map(|token| ("X-TC-Token", token.expose_secret())));
+        let http = self.transport.post(&self.endpoint, &headers, body)?;
+        let mut envelope: Value = serde_json::from_slice(&http.body).map_err(|_| Error::Unreachable {
+            endpoint: self.endpoint.clone(),
+            reason: format!("the response (HTTP {}) is not JSON, so this may not be a cetcd service", http.status),
+        })?;
+        let response = envelope.get_mut("Response").map(Value::take).unwrap_or_default();
+        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+        match response.get("Error") {
+            None => Ok(response),
+            Some(error) if error["Code"] == Code::DryRunOperation.as_str() => Err(Error::DryRun),
+            Some(error) => Err(Error::Refused {
+                code: text(&error["Code"]),
+                message: text(&error["Message"]),
+                request_id: text(&response[REQUEST_ID.name]),
+            }),
+        }
+    }
+}
+
+/// The parameters of a request as they are sent.
+pub fn parameters<A: Action>(request: &impl RequestOf<A>) -> Result<Map<String, Value>, Error> {
+    match serde_json::to_value(request) {
+        Ok(Value::Object(parameters)) => Ok(parameters),
+        _ => Err(Error::Mismatch { part: "request", action: A::INFO.name }),
+    }
+}
+
+fn reply<A: Action>(json: Value) -> Result<Reply<A::Response>, Error> {
+    Reply::from_json(json).ok_or(Error::Mismatch { part: "response", action: A::INFO.name })
+}
