@@ -49,7 +49,7 @@ pub fn recover(client: &Client, recover: &Recover, global: &Global) -> Result<()
     if let Some(kept) = survivors.iter().find(|survivor| survivor.chosen) {
         inform!("\n{}", consequences(kept));
     }
-    if !global.yes {
+    if !global.yes || global.dry_run {
         inform!("Nothing was changed. To recover, run `cetcd recover {} --yes`.", recover.id);
         return Ok(());
     }

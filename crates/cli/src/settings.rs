@@ -38,6 +38,9 @@ pub struct Settings {
     /// Time in milliseconds without a heartbeat before the members elect a new leader
     #[arg(long, value_name = "MS")]
     election_timeout: Option<u64>,
+    /// Keep the remaining TTL of long leases across restarts and leader changes
+    #[arg(long, value_parser = ["on", "off"])]
+    lease_checkpoints: Option<String>,
     /// Daily maintenance window, such as '02:00-05:00 Asia/Shanghai'. An empty value selects the server's default
     /// window
     #[arg(long)]
@@ -62,6 +65,7 @@ pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
         snapshot_count: settings.snapshot_count,
         heartbeat_interval: settings.heartbeat_interval,
         election_timeout: settings.election_timeout,
+        lease_checkpoints: settings.lease_checkpoints.as_ref().map(|state| state == "on"),
         maintenance_window: settings.window.clone(),
         auto_upgrade: settings.auto_upgrade.as_deref().map(|name| serde_json::from_value(name.into())).transpose()?,
     };

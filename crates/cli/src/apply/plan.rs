@@ -49,7 +49,7 @@ enum Changed {
 }
 
 /// The fields that are compared, in the order in which they are changed. What is in force has each under its last name.
-const FIELDS: [(&[&str], Changed); 21] = [
+const FIELDS: [(&[&str], Changed); 22] = [
     (&[CREATE.vpc_id.name], Changed::Never),
     (&[CREATE.service_subnet_id.name], Changed::Never),
     (&[CREATE.advanced_settings.name, ADVANCED.security_settings.name, SECURITY.https.name], Changed::Never),
@@ -66,6 +66,7 @@ const FIELDS: [(&[&str], Changed); 21] = [
     (&[SETTINGS.snapshot_count.name], Changed::AfterCreation),
     (&[SETTINGS.heartbeat_interval.name], Changed::AfterCreation),
     (&[SETTINGS.election_timeout.name], Changed::AfterCreation),
+    (&[SETTINGS.lease_checkpoints.name], Changed::AfterCreation),
     (&[SETTINGS.maintenance_window.name], Changed::AfterCreation),
     (&[SETTINGS.auto_upgrade.name], Changed::AfterCreation),
     (&[CREATE.advanced_settings.name, ADVANCED.auto_compaction_settings.name], Changed::By(Update::Configuration)),
