@@ -143,6 +143,7 @@ def test_a_lost_quorum_waits_for_a_person_who_can_ask_what_would_be_lost(own_ser
     assert "the data directory is missing" in condition["Reason"] and ";" not in condition["Reason"], condition
     print(condition["Reason"])
     says_what_it_waits_for_in_both_languages(server, instance)
+    cetcd(server, "recover", instance, "--dry-run", "--yes")
     # Longer than any grace: nothing happens by itself.
     began = time.monotonic()
     until("it has waited", lambda: time.monotonic() - began > 17, 20, 0.5)
