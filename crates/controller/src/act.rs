@@ -2,6 +2,7 @@
 
 mod auth;
 mod endpoint;
+pub(crate) mod job;
 mod maintenance;
 mod members;
 mod monitoring;
@@ -82,7 +83,7 @@ impl Subject<'_> {
     }
 }
 
-/// Does `action`.
+/// Does `action`, unless it belongs to a [`job`].
 pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -> Result<()> {
     let instance = &subject.instance.value;
     let status = &subject.status.value;
@@ -92,7 +93,6 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::IssueCredentials => issue_credentials(world, subject).await,
         Action::DeliverCertificates { ordinals } => deliver_certificates(world, subject, ordinals).await,
         Action::ChangeAuthority { to } => change_authority(world, subject, *to).await,
-        Action::InstallVersion => Ok(world.software.ensure(status.version(&instance.spec)).await?),
         Action::Bootstrap { ordinals } => start_members(world, subject, ordinals, Start::New).await,
         Action::LatchCluster { cluster_id } => latch_cluster(world, subject, *cluster_id).await,
         Action::RestartMembers { ordinals } => start_members(world, subject, ordinals, Start::Existing).await,
@@ -127,9 +127,11 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::ApplyObjects => {
             Ok(objects()?.apply(Layout { instance, status, members: &subject.observed.members }).await?)
         }
-        Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
-        Action::Compact => maintenance::compact(world, subject).await,
-        Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,
+        Action::InstallVersion
+        | Action::TakeUpgradeSnapshot
+        | Action::Compact
+        | Action::Defragment { .. }
+        | Action::FinishJob { .. } => Err(Error::WrongExecutor { action: action.name() }),
         Action::DisarmSpace => maintenance::disarm(world, subject, AlarmKind::NoSpace).await,
         Action::EnableAuth => auth::enable(world, subject).await,
         Action::DisableAuth => auth::disable(world, subject).await,
@@ -247,8 +249,7 @@ async fn until_it_serves_peers(world: &World, spec: &MemberSpec, mut ended: broa
     }
 }
 
-/// Starts a member. The binaries are brought where they are not those of the wanted version, which the plan knows
-/// nothing of: a member that was not upgraded yet goes on with its own.
+/// Starts a member. The planner has seen its version installed, so nothing is downloaded here.
 async fn start_member(world: &World, spec: &MemberSpec) -> Result<()> {
     world.software.ensure(&spec.run.version).await?;
     Ok(world.members.ensure(spec).await?)

@@ -89,7 +89,8 @@ impl Controller {
 
     async fn drive(self, cancel: CancellationToken, observed: oneshot::Sender<()>) {
         let mut desired = self.view.desired();
-        let mut runtimes = vec![self.world.members.changes(), self.world.endpoints.changes()];
+        let mut runtimes =
+            vec![self.world.members.changes(), self.world.endpoints.changes(), self.world.spawner.changes()];
         runtimes.extend(self.world.orchestrator.iter().flat_map(|orchestrator| orchestrator.changes()));
         let (mut reconcilers, mut backup_controllers) = (Queue::new(), Queue::new());
         self.attend_all(&mut reconcilers, &mut backup_controllers);

@@ -47,6 +47,12 @@ pub enum Error {
         /// The record.
         what: String,
     },
+    /// A job was run as an ordinary action, or the reverse. This is a bug.
+    #[error("internal error: `Action::is_job` is wrong for {action}")]
+    WrongExecutor {
+        /// The action's name.
+        action: &'static str,
+    },
     /// A subnet is no longer configured.
     #[error("subnet {subnet} is not in the configured networks; add it to `networks` again")]
     UnknownSubnet {

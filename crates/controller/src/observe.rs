@@ -7,7 +7,7 @@ mod member;
 use std::{collections::BTreeMap, iter, sync::Arc};
 
 use cetcd_core::{
-    Instance, Status,
+    EtcdVersion, Instance, Status,
     certificates::Issued,
     clock::is_over,
     condition::ConditionKind,
@@ -142,6 +142,12 @@ pub(crate) async fn observe(
         credentials: complete && !status.members.is_empty(),
         issued: certificates.as_ref().map_or_else(Issued::default, |c| c.read.issued(instance, status)),
         installed: unobserved.is_some() || world.software.has(status.version(&instance.spec)).await?,
+        missing_versions: if unobserved.is_some() {
+            Vec::new()
+        } else {
+            missing_versions(world, instance, status).await?
+        },
+        jobs: Vec::new(),
         unobserved,
         members,
         membership,
@@ -159,6 +165,19 @@ pub(crate) async fn observe(
         survivor_states,
         quarantine: seen.quarantine,
     })
+}
+
+/// The versions other than the desired one that members are recorded to run and that are not installed.
+async fn missing_versions(world: &World, instance: &Instance, status: &Status) -> Result<Vec<EtcdVersion>> {
+    let mut versions: std::collections::BTreeSet<_> = status.members.iter().map(|record| &record.run.version).collect();
+    versions.remove(status.version(&instance.spec));
+    let mut missing = Vec::new();
+    for version in versions {
+        if !world.software.has(version).await? {
+            missing.push(version.clone());
+        }
+    }
+    Ok(missing)
 }
 
 fn observed_endpoint(view: Option<EndpointView>, status: &Status) -> ObservedEndpoint {

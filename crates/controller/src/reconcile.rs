@@ -25,6 +25,7 @@ use crate::{
     act::{Subject, act},
     failure::Failure,
     fence,
+    jobs::{Jobs, Planned},
     last_served::LastServed,
     observe::{Memory, observe},
     operation,
@@ -72,6 +73,7 @@ pub struct Reconciler {
     overlay: StatusOverlay,
     about: String,
     refresh: Refresh,
+    jobs: Jobs,
 }
 
 impl Reconciler {
@@ -98,6 +100,7 @@ impl Reconciler {
             overlay,
             about: String::new(),
             refresh,
+            jobs: Jobs::default(),
         }
     }
 
@@ -174,11 +177,14 @@ impl Reconciler {
         let Decision { rule, because, step } = decision;
         let rule = rule.map_or("", |rule| rule.name);
         match step {
-            Step::Act(action) => self.act(&instance, &status, &observed, rule, &because, action).await,
+            Step::Act(action) if self.jobs.is_backing_off(&action, now) => Ok(Reconciled::Failed),
+            Step::Act(action) => {
+                self.act(&instance, &status, &observed, Planned { action, rule, because, at: now }).await
+            }
             Step::Wait { until } => {
                 self.about = format!("{rule}: waits, since {because}");
-                // While a start that failed waits for its next try, what went wrong goes on.
-                if !self.failed_starts.any() {
+                // A failed start or job is reported until a retry succeeds.
+                if !self.failed_starts.any() && !self.jobs.is_retrying() {
                     self.failure.clear();
                 }
                 let is_soon = until.is_some_and(|until| until > now && until.duration_since(now) <= SOON);
@@ -197,7 +203,9 @@ impl Reconciler {
     async fn observe(&mut self, instance: &Instance, status: &Status, began: Timestamp) -> Result<(Observed, bool)> {
         // An observation that fails may have found the data that the one before missed: absences are counted anew then.
         let mut absences = mem::take(&mut self.absences);
+        self.jobs.poll();
         let mut observed = observe(&self.world, &self.reading, instance, status, &mut self.memory).await?;
+        self.jobs.show(instance, status, &mut observed);
         let confirms = self.world.confirms_loss;
         let is_unconfirmed = confirms && absences.confirm(&mut observed, status, began, self.world.clock.now());
         self.absences = absences;
@@ -227,10 +235,9 @@ impl Reconciler {
         instance: &Record<Instance>,
         status: &Record<Status>,
         observed: &Observed,
-        rule: &str,
-        because: &Reason,
-        action: Action,
+        planned: Planned,
     ) -> Result<Reconciled> {
+        let Planned { action, rule, because, .. } = &planned;
         self.about = format!("{rule}: {action:?}, since {because}");
         // They are kept by no one between two actions: of thousands of instances they would be most of the memory.
         let issued = records::certificates(self.world.store.as_ref(), &self.world.sealer, &self.id).await?;
@@ -243,10 +250,31 @@ impl Reconciler {
         };
         fence::confirm(&self.world).await?;
         let span = tracing::trace_span!(target: "cetcd::trace", "act", action = action.name(), rule, %because);
-        let outcome = do_action(&self.world, &self.metrics, &subject, rule, because, &action).instrument(span).await;
+        tracing::debug!(instance = %self.id, rule, %because, action = action.name(), ?action, "acting");
+        let began = self.world.clock.now();
+        let (done, outcome) = match action {
+            // From here on, the job's action counts as the one that was done.
+            Action::FinishJob { name } => match self.jobs.finish(&self.world, &subject, name).instrument(span).await {
+                Some(finished) => finished,
+                None => return Ok(Reconciled::Acted),
+            },
+            action if action.is_job() => {
+                match self.jobs.start(&self.world, &subject, &planned).instrument(span).await {
+                    Ok(()) => return Ok(Reconciled::Acted),
+                    Err(error) => (planned, Err(error)),
+                }
+            }
+            action => {
+                let work = fence::while_leading(self.world.leadership.as_ref(), act(&self.world, &subject, action));
+                let outcome = work.instrument(span).await;
+                (Planned { at: began, ..planned }, outcome)
+            }
+        };
+        report(&self.world, &self.metrics, &self.id, &done, &outcome);
+        let Planned { action, because, .. } = done;
         if outcome.is_ok() {
             self.absences.did(&action);
-            self.unrecorded.did(&action, because, &instance.value, &status.value, self.world.clock.now());
+            self.unrecorded.did(&action, &because, &instance.value, &status.value, self.world.clock.now());
         }
         self.failed_starts.note(&action, outcome.is_ok(), &status.value, self.world.clock.now());
         self.failure.note(outcome.as_ref().copied());
@@ -275,21 +303,12 @@ fn kept_time(instance: &Record<Instance>, status: &Record<Status>) -> Txn {
         .then(records::put_status(id, &status.value))
 }
 
-async fn do_action(
-    world: &World,
-    metrics: &Metrics,
-    subject: &Subject<'_>,
-    rule: &str,
-    because: &Reason,
-    action: &Action,
-) -> Result<()> {
-    let id = &subject.instance.value.id;
-    tracing::debug!(instance = %id, rule, %because, action = action.name(), ?action, "acting");
-    let began = world.clock.now();
-    let outcome = fence::while_leading(world.leadership.as_ref(), act(world, subject, action)).await;
-    let took = world.clock.now().duration_since(began);
+/// Logs and counts a finished action.
+fn report(world: &World, metrics: &Metrics, id: &InstanceId, done: &Planned, outcome: &Result<()>) {
+    let Planned { action, rule, because, at } = done;
+    let took = world.clock.now().duration_since(*at);
     metrics.acted(action.name(), outcome.is_ok(), took.as_secs_f64());
-    match &outcome {
+    match outcome {
         Ok(()) => {
             tracing::info!(instance = %id, rule, %because, action = action.name(), ms = took.as_millis(), "done");
         }
@@ -298,5 +317,4 @@ async fn do_action(
         }
         Err(error) => tracing::warn!(instance = %id, rule, action = action.name(), %error, "failed; retrying"),
     }
-    outcome
 }

@@ -118,6 +118,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         next.rotation.settled = next.rotation.trust;
         next.operation = None;
     }
+    next.defragmenting = status.defragmenting.filter(|running| running.continues(observed, now));
     next.strangers = membership::noted_strangers(status, observed, now);
     for record in &mut next.members {
         record.identity = membership::learned(status, observed, record);

@@ -8,7 +8,7 @@ use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Sof
 use cetcd_store::{Store, seal::Sealer};
 
 use crate::{
-    CertificateCache, Issue, Refreshes, TaskMetrics,
+    CertificateCache, Issue, Refreshes, Spawn, TaskMetrics,
     backups::{BackupMetrics, Backups, Slots},
 };
 
@@ -41,6 +41,8 @@ pub struct World {
     pub clock: Arc<dyn Clock>,
     /// Draws randomness.
     pub entropy: Arc<dyn Entropy>,
+    /// Runs jobs in the background.
+    pub spawner: Arc<dyn Spawn>,
     /// Keeps backups.
     pub backups: Arc<dyn Backups>,
     /// How much is done for backups at once.

@@ -23,7 +23,7 @@ pub enum Action {
         /// How far it is then; [`Handover::None`] once the former is forgotten.
         to: Handover,
     },
-    /// Bring the binaries of the wanted version onto the machine.
+    /// Install the desired version, and any missing version that a member still runs.
     InstallVersion,
     /// Start those founders with `initial-cluster-state=new`. Only before a cluster ID was latched.
     Bootstrap {
@@ -132,6 +132,11 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
+    /// Record the result of a finished job.
+    FinishJob {
+        /// The [name](Self::name) of the job's action.
+        name: &'static str,
+    },
     /// Take the NOSPACE alarms back.
     DisarmSpace,
     /// Make the user root with the wanted password and the role root, and turn etcd's authentication on.
@@ -236,21 +241,18 @@ impl Action {
                 | Self::ServeEndpoint { .. }
                 | Self::DeliverCertificates { .. }
                 | Self::ApplyObjects
+                | Self::FinishJob { .. }
         )
+    }
+
+    /// Whether it runs in the background as a [job](crate::job).
+    pub fn is_job(&self) -> bool {
+        matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
     }
 
     /// Whether it may take more than a moment: with the size of the data, or with what is brought from elsewhere.
     pub fn may_take_long(&self) -> bool {
-        matches!(
-            self,
-            Self::InstallVersion
-                | Self::TakeUpgradeSnapshot
-                | Self::BackUpReplaced
-                | Self::RestoreMembers { .. }
-                | Self::CheckRestored
-                | Self::Compact
-                | Self::Defragment { .. }
-        )
+        self.is_job() || matches!(self, Self::BackUpReplaced | Self::RestoreMembers { .. } | Self::CheckRestored)
     }
 
     /// A short name for logs and metrics.
@@ -285,6 +287,7 @@ impl Action {
             Self::TakeUpgradeSnapshot => "take_upgrade_snapshot",
             Self::Compact => "compact",
             Self::Defragment { .. } => "defragment",
+            Self::FinishJob { .. } => "finish_job",
             Self::DisarmSpace => "disarm_space",
             Self::EnableAuth => "enable_auth",
             Self::DisableAuth => "disable_auth",

@@ -161,6 +161,7 @@ pub fn why_down(status: &Status, member: &ObservedMember, cluster_id: u64) -> Re
         (Process::Unknown, Health::NotServing(why)) => {
             return why_unresponsive(status, member, why).and(why_unobserved(member));
         }
+        (_, Health::NotServing(_)) if status.is_defragmenting(ordinal) => Fact::Defragmenting { ordinal },
         (_, Health::NotServing(why)) => return why_unresponsive(status, member, why),
         _ if serves(member, cluster_id) => Fact::LostItsData { ordinal },
         (_, Health::Serving(serving)) if serving.cluster_id != cluster_id => Fact::InOtherCluster {

@@ -20,6 +20,7 @@ pub mod health;
 pub mod id;
 pub mod instance;
 pub mod internet;
+pub mod job;
 pub mod lease;
 pub mod member;
 pub mod membership;

@@ -6,8 +6,10 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 use crate::{
+    EtcdVersion,
     certificates::{Handover, Issued, OnDisk},
     internet::PublicRoute,
+    job::Job,
     membership::Identity,
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
@@ -25,6 +27,10 @@ pub struct Observed {
     pub issued: Issued,
     /// Whether the binaries of the wanted version can be run.
     pub installed: bool,
+    /// Other versions that members are recorded to run and that are not installed.
+    pub missing_versions: Vec<EtcdVersion>,
+    /// Jobs that are running or have just finished.
+    pub jobs: Vec<Job>,
     /// Every member that is recorded or of which anything is left, by ordinal.
     pub members: Vec<ObservedMember>,
     /// The cluster's own list of its members; absent where none could be had, for example without a quorum.

@@ -13,6 +13,7 @@ mod endpoint;
 mod evidence;
 mod inputs;
 mod internet;
+mod jobs;
 mod maintenance;
 mod membership;
 mod nodes;
@@ -112,7 +113,7 @@ impl Action {
 pub fn decide(inputs: &Inputs<'_>) -> Decision {
     for rule in RULES.iter().filter(|rule| rule.scope.covers(&inputs.instance.spec.hosting)) {
         if let Some(Plan { step, because }) = (rule.ask)(inputs) {
-            let decision = Decision { rule: Some(rule), because, step };
+            let decision = Decision { rule: Some(rule), because, step: jobs::unless_running(inputs, step) };
             #[cfg(test)]
             evidence::note(&decision);
             return decision;

@@ -1,11 +1,13 @@
 //! What the controller recorded of an instance. The API only reads it.
 
+mod defragmenting;
 mod restore;
 mod times;
 mod upgrade;
 
 use std::net::SocketAddr;
 
+pub use defragmenting::Defragmenting;
 pub use restore::{RestoreState, Restored, Restoring};
 pub use upgrade::{FailedUpgrade, UpgradeSnapshot, UpgradeState};
 
@@ -85,6 +87,9 @@ pub struct Status {
     /// When a member was last defragmented; written before it is.
     #[serde(default)]
     pub defragmented_at: Option<Timestamp>,
+    /// The defragmentation that may be running. It is recorded because etcd continues it when its job is lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defragmenting: Option<Defragmenting>,
     /// Whether the cluster has a quorum, and what is being done where it has none.
     #[serde(flatten)]
     pub quorum: QuorumState,

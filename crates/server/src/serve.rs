@@ -18,7 +18,7 @@ use anyhow::{Context, Result};
 use cetcd_agent::Remote;
 use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
 use cetcd_controller::{
-    CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, World,
+    CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, TokioSpawner, World,
     backups::{BackupMetrics, Slots, StorageProbe, StoredBackups},
     prometheus::PrometheusWorld,
 };
@@ -330,6 +330,7 @@ async fn world(base: &Base, backups: Arc<StoredBackups>, registry: &mut Registry
         clock: Arc::clone(&base.clock),
         entropy: Arc::clone(&base.entropy) as _,
         backups,
+        spawner: Arc::new(TokioSpawner::default()),
         slots: Arc::new(Slots::default()),
         refreshes: Refreshes::new(settings.upgrade.concurrency.get().into()),
         backup_metrics,

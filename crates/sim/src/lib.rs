@@ -43,6 +43,7 @@ mod settled;
 mod sim;
 mod snapshot;
 pub mod storage;
+mod tasks;
 mod trace;
 pub mod upkeep;
 

@@ -3,6 +3,7 @@
 use std::{
     collections::BTreeMap,
     pin::Pin,
+    sync::Arc,
     task::{Context, Poll, Waker},
 };
 
@@ -15,7 +16,11 @@ use cetcd_core::{
     backup::{Snapshot, SnapshotState},
 };
 
-use crate::{Client, Sim, sim::State};
+use crate::{
+    Client, Sim,
+    sim::State,
+    tasks::{Spawner, Task},
+};
 
 type Pending<T> = Pin<Box<dyn Future<Output = T> + Send>>;
 
@@ -32,6 +37,8 @@ pub struct Schedule {
     /// Connected when the first request is made.
     client: Option<Client>,
     calls: Vec<Pending<()>>,
+    spawner: Arc<Spawner>,
+    jobs: Vec<(InstanceId, Task<()>)>,
     crashes: u64,
     /// Of instances with backups, where those are simulated.
     backup_controllers: BTreeMap<InstanceId, BackingUp>,
@@ -46,7 +53,7 @@ struct BackingUp {
 
 enum BackupStage {
     Idle { controller: Box<BackupController>, wake: i64 },
-    Busy(Pending<(Box<BackupController>, Result<BackupOutcome>)>),
+    Busy(Task<(Box<BackupController>, Result<BackupOutcome>)>),
 }
 
 struct Driver {
@@ -59,9 +66,19 @@ struct Driver {
     stale: bool,
 }
 
+impl Driver {
+    fn wake(&mut self, now: i64) {
+        self.last = None;
+        match &mut self.stage {
+            Stage::Idle { wake, .. } => *wake = now,
+            Stage::Busy(_) => self.stale = true,
+        }
+    }
+}
+
 enum Stage {
     Idle { reconciler: Box<Reconciler>, wake: i64 },
-    Busy(Pending<(Box<Reconciler>, Result<Reconciled>)>),
+    Busy(Task<(Box<Reconciler>, Result<Reconciled>)>),
 }
 
 /// Whether a snapshot is there, tested, or failed. None is taken of an instance that is gone or does not serve, nor of one
@@ -81,14 +98,23 @@ enum Choice {
     Driver(InstanceId),
     BackupController(InstanceId),
     Call(usize),
+    Job(usize),
 }
 
 impl Schedule {
     /// A control plane that has just started.
     pub fn new(sim: &Sim) -> Self {
+        Self::through(sim, sim.world())
+    }
+
+    /// One that acts through `world`.
+    pub(crate) fn through(sim: &Sim, world: World) -> Self {
+        let spawner = Arc::new(Spawner::default());
         Self {
             sim: sim.clone(),
-            world: sim.world(),
+            world: World { spawner: Arc::clone(&spawner) as _, ..world },
+            spawner,
+            jobs: Vec::new(),
             metrics: Metrics::default(),
             drivers: BTreeMap::new(),
             client: None,
@@ -97,11 +123,6 @@ impl Schedule {
             backup_controllers: BTreeMap::new(),
             keeps_backups: false,
         }
-    }
-
-    /// One that acts through `world`.
-    pub(crate) fn through(sim: &Sim, world: World) -> Self {
-        Self { world, ..Self::new(sim) }
     }
 
     /// The same with a controller of backups beside every reconciler.
@@ -142,6 +163,7 @@ impl Schedule {
         self.drivers.clear();
         self.backup_controllers.clear();
         self.calls.clear();
+        self.jobs.clear();
         self.client = None;
         self.world.certificates = CertificateCache::default();
         self.crashes += 1;
@@ -179,6 +201,9 @@ impl Schedule {
         if !self.calls.is_empty() {
             return Some(format!("{} calls are under way", self.calls.len()));
         }
+        if let Some((id, _)) = self.jobs.first() {
+            return Some(format!("a job of {id} is running"));
+        }
         if let Some((id, backing_up)) = self.backup_controllers.iter().find(|(_, backing_up)| !waits(backing_up)) {
             return Some(format!("the backups of {id} do not rest: {:?}", backing_up.last));
         }
@@ -204,16 +229,20 @@ impl Schedule {
         self.attend();
         let now = self.sim.state().now;
         let mut choices: Vec<Choice> = (0..self.calls.len()).map(Choice::Call).collect();
+        let jobs = self.jobs.iter().enumerate().filter(|(_, (_, job))| job.is_runnable(now));
+        choices.extend(jobs.map(|(index, _)| Choice::Job(index)));
         let mut earliest = i64::MAX;
         for (id, driver) in &self.drivers {
             match driver.stage {
                 Stage::Idle { wake, .. } if wake > now => earliest = earliest.min(wake),
+                Stage::Busy(ref task) if !task.is_runnable(now) => {}
                 _ => choices.push(Choice::Driver(id.clone())),
             }
         }
         for (id, backing_up) in &self.backup_controllers {
             match backing_up.stage {
                 BackupStage::Idle { wake, .. } if wake > now => earliest = earliest.min(wake),
+                BackupStage::Busy(ref task) if !task.is_runnable(now) => {}
                 _ => choices.push(Choice::BackupController(id.clone())),
             }
         }
@@ -222,8 +251,10 @@ impl Schedule {
             Some(Choice::BackupController(id)) => self.continue_backups(id),
             Some(Choice::Call(index)) => self.go_on_with_call(index),
             Some(Choice::Driver(id)) => self.go_on_with(id),
+            Some(Choice::Job(index)) => self.continue_job(index),
             None => self.sim.state().advance((earliest - now).clamp(1, 100)),
         }
+        self.jobs.extend(self.spawner.take());
         if self.sim.state().gate.crashed {
             self.crash();
         }
@@ -248,21 +279,28 @@ impl Schedule {
             });
             if driver.wanted != wanted {
                 driver.wanted = wanted;
-                driver.last = None;
-                match &mut driver.stage {
-                    Stage::Idle { wake, .. } => *wake = state.now,
-                    Stage::Busy(_) => driver.stale = true,
-                }
+                driver.wake(state.now);
+            }
+        }
+    }
+
+    fn continue_job(&mut self, index: usize) {
+        let now = self.sim.state().now;
+        if self.jobs[index].1.poll(now).is_ready() {
+            let (id, _) = self.jobs.remove(index);
+            if let Some(driver) = self.drivers.get_mut(&id) {
+                driver.wake(now);
             }
         }
     }
 
     fn continue_backups(&mut self, id: InstanceId) {
         let Some(backing_up) = self.backup_controllers.remove(&id) else { return };
-        let mut pending: Pending<(Box<BackupController>, Result<BackupOutcome>)> = match backing_up.stage {
+        let now = self.sim.state().now;
+        let mut pending = match backing_up.stage {
             BackupStage::Idle { mut controller, .. } => {
                 self.sim.state().host.storage.unchanged_for.insert(id.clone());
-                Box::pin(async move {
+                Task::new(async move {
                     let outcome = controller.reconcile().await;
                     (controller, outcome)
                 })
@@ -270,7 +308,7 @@ impl Schedule {
             BackupStage::Busy(pending) => pending,
         };
         self.sim.state().host.backups_observe = true;
-        let polled = pending.as_mut().poll(&mut Context::from_waker(Waker::noop()));
+        let polled = pending.poll(now);
         self.sim.state().host.backups_observe = false;
         let backing_up = match polled {
             Poll::Pending => BackingUp { stage: BackupStage::Busy(pending), last: None },
@@ -303,13 +341,14 @@ impl Schedule {
     fn go_on_with(&mut self, id: InstanceId) {
         let Some(mut driver) = self.drivers.remove(&id) else { return };
         let mut pending = match driver.stage {
-            Stage::Idle { mut reconciler, .. } => Box::pin(async move {
+            Stage::Idle { mut reconciler, .. } => Task::new(async move {
                 let outcome = reconciler.reconcile().await;
                 (reconciler, outcome)
             }),
             Stage::Busy(pending) => pending,
         };
-        driver.stage = match pending.as_mut().poll(&mut Context::from_waker(Waker::noop())) {
+        let now = self.sim.state().now;
+        driver.stage = match pending.poll(now) {
             Poll::Pending => Stage::Busy(pending),
             Poll::Ready((reconciler, outcome)) => {
                 let mut state = self.sim.state();

@@ -25,6 +25,7 @@ use crate::{
     gate::{Fate, Gate},
     host::Host,
     lies::Lies,
+    tasks::Spawner,
     trace::Trace,
 };
 
@@ -166,6 +167,7 @@ impl Sim {
             clock: Arc::new(fakes::SimClock(self.clone())),
             entropy: Arc::new(fakes::SimEntropy(self.clone())),
             backups: Arc::new(fakes::SimBackups(self.clone())),
+            spawner: Arc::new(Spawner::default()),
             slots: Arc::new(Slots::default()),
             refreshes: Refreshes::new(1),
             backup_metrics: BackupMetrics::default(),

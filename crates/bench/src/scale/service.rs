@@ -10,7 +10,7 @@ use std::{
 
 use anyhow::{Context, Result, bail};
 use cetcd_controller::{
-    CertificateCache, Controller, Metrics, Options, PkiIssuer, Refreshes, TaskMetrics, World,
+    CertificateCache, Controller, Metrics, Options, PkiIssuer, Refreshes, TaskMetrics, TokioSpawner, World,
     backups::{BackupMetrics, Slots},
 };
 use cetcd_core::{Entropy, InstanceId, clock::SystemClock, network::Networks, policies::Policies};
@@ -92,6 +92,7 @@ async fn serve(Simulated { dir, etcd: shared }: &Simulated) -> Result<()> {
         clock: Arc::clone(&clock) as _,
         entropy: Arc::new(SystemEntropy),
         backups: Arc::new(Storage),
+        spawner: Arc::new(TokioSpawner::default()),
         slots: Arc::new(Slots::default()),
         backup_metrics: BackupMetrics::default(),
         task_metrics: TaskMetrics::default(),

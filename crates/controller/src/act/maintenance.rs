@@ -4,20 +4,20 @@ use std::sync::Arc;
 
 use cetcd_core::{
     backup::{Origin, Snapshot, bucket_for_requests},
-    status::{Relief, UpgradeSnapshot, UpgradeState},
+    status::{Defragmenting, Relief, UpgradeSnapshot, UpgradeState},
 };
 use cetcd_etcd::{must_age, operator::AlarmKind};
 use cetcd_store::records::{self, Record};
 
-use super::{Subject, required, write_status};
+use super::{Subject, job::Output, required, write_status};
 use crate::{
     Error, Result, World,
     backups::{Cluster, take_now},
 };
 
-/// Takes a snapshot to where all backups go, and records that it is there. A try that was cut off is found by its name
+/// Takes a snapshot to where all backups go. A try that was cut off is found by its name
 /// and goes on. Members that could not start as the new version with the log that they have are made to forget it.
-pub(super) async fn take_upgrade_snapshot(world: &World, subject: &Subject<'_>) -> Result<()> {
+pub(super) async fn take_upgrade_snapshot(world: &World, subject: &Subject<'_>) -> Result<Output> {
     let (instance, version) = (&subject.instance.value, subject.instance.value.spec.cluster.version.clone());
     let snapshot = snapshot_for_change(world, subject, Origin::BeforeUpgrade { version: version.clone() }).await?;
     let members = &subject.status.value.members;
@@ -26,14 +26,18 @@ pub(super) async fn take_upgrade_snapshot(world: &World, subject: &Subject<'_>) 
         // Every member serves when this is asked.
         world.admin.age_log(&subject.targets(), snapshot_count).await?;
     }
-    let mut status = subject.status.value.clone();
-    status.upgrade = UpgradeState::Secured(UpgradeSnapshot {
+    Ok(Output::UpgradeSnapshot(UpgradeSnapshot {
         version,
         upgrade: instance.spec.requests.upgrades,
         name: snapshot.name.clone(),
         bytes: snapshot.contents.as_ref().map_or(0, |contents| contents.bytes),
         taken_at: snapshot.taken_at(),
-    });
+    }))
+}
+
+pub(super) async fn note_snapshot(world: &World, subject: &Subject<'_>, snapshot: &UpgradeSnapshot) -> Result<()> {
+    let mut status = subject.status.value.clone();
+    status.upgrade = UpgradeState::Secured(snapshot.clone());
     write_status(world, subject, &status).await
 }
 
@@ -81,18 +85,16 @@ fn being_removed(name: &str) -> Error {
     Error::Conflict { what: format!("the snapshot {name}") }
 }
 
-/// Compacts to the current revision, and records that: members are defragmented after it.
-pub(super) async fn compact(world: &World, subject: &Subject<'_>) -> Result<()> {
+/// Compacts to the current revision.
+pub(super) async fn compact(world: &World, subject: &Subject<'_>) -> Result<Output> {
     let targets = subject.targets();
-    let compacted = async {
-        let revision = world.admin.status(required(targets.first(), "a serving member")?).await?.revision;
-        world.admin.compact(&targets, revision).await?;
-        Ok(revision)
-    };
-    let revision = match compacted.await {
-        Ok(revision) => revision,
-        Err(error) => return failed(world, subject, error).await,
-    };
+    let revision = world.admin.status(required(targets.first(), "a serving member")?).await?.revision;
+    world.admin.compact(&targets, revision).await?;
+    Ok(Output::Compacted { revision })
+}
+
+/// Records a compaction. Members that are out of space are defragmented after it.
+pub(super) async fn note_compaction(world: &World, subject: &Subject<'_>, revision: i64) -> Result<()> {
     let mut status = subject.status.value.clone();
     let failures = status.relief.map_or(0, |relief| relief.failures);
     status.relief = Some(Relief { revision, failures, ..no_relief(world) });
@@ -104,12 +106,14 @@ fn no_relief(world: &World) -> Relief {
 }
 
 /// Records that a try to free space failed: what else is to be done goes on before the next.
-async fn failed(world: &World, subject: &Subject<'_>, error: Error) -> Result<()> {
+pub(super) async fn note_failure(world: &World, subject: &Subject<'_>) -> Result<()> {
+    if subject.observed.out_of_space.is_empty() && subject.status.value.relief.is_none() {
+        return Ok(());
+    }
     let mut status = subject.status.value.clone();
     let relief = status.relief.get_or_insert_with(|| no_relief(world));
     (relief.at, relief.failures) = (world.clock.now(), relief.failures.saturating_add(1));
-    write_status(world, subject, &status).await?;
-    Err(error)
+    write_status(world, subject, &status).await
 }
 
 /// Disarms every alarm of a kind.
@@ -123,23 +127,38 @@ pub(super) async fn disarm(world: &World, subject: &Subject<'_>, kind: AlarmKind
     Ok(())
 }
 
-/// Defragments a member. In the nightly window the time is recorded first: the next one waits for this one to settle. For
-/// one that is out of space, it is recorded once it is done: a member that is full after it is left alone.
-pub(super) async fn defragment(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
-    let mut status = subject.status.value.clone();
-    let target = subject.target(ordinal)?;
-    if let Some(relief) = &mut status.relief {
-        let began = world.clock.now();
-        if let Err(error) = world.admin.defragment(&target).await {
-            return failed(world, subject, error.into()).await;
-        }
-        let now = world.clock.now();
-        let took = u32::try_from(now.duration_since(began).as_secs()).unwrap_or_default();
-        relief.defragmented.push(ordinal);
-        (relief.at, relief.longest, relief.failures) = (now, relief.longest.max(took), 0);
-        return write_status(world, subject, &status).await;
+/// Records that a member is about to stop responding because it is defragmented.
+pub(super) async fn begin_defragmentation(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
+    let (mut status, now) = (subject.status.value.clone(), world.clock.now());
+    status.defragmenting = Some(Defragmenting { ordinal, since: now });
+    if status.relief.is_none() {
+        status.defragmented_at = Some(now);
     }
-    status.defragmented_at = Some(world.clock.now());
-    write_status(world, subject, &status).await?;
-    Ok(world.admin.defragment(&target).await?)
+    write_status(world, subject, &status).await
+}
+
+pub(super) async fn defragment(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<Output> {
+    let began = world.clock.now();
+    world.admin.defragment(&subject.target(ordinal)?).await?;
+    let seconds = u32::try_from(world.clock.now().duration_since(began).as_secs()).unwrap_or_default();
+    Ok(Output::Defragmented { ordinal, seconds })
+}
+
+/// Records a finished defragmentation. Under NOSPACE, a member that is still full is then left alone. Otherwise the settling
+/// time before the next member begins.
+pub(super) async fn note_defragmentation(
+    world: &World,
+    subject: &Subject<'_>,
+    ordinal: u32,
+    seconds: u32,
+) -> Result<()> {
+    let (mut status, now) = (subject.status.value.clone(), world.clock.now());
+    status.defragmenting = None;
+    if let Some(relief) = &mut status.relief {
+        relief.defragmented.push(ordinal);
+        (relief.at, relief.longest, relief.failures) = (now, relief.longest.max(seconds), 0);
+    } else {
+        status.defragmented_at = Some(now);
+    }
+    write_status(world, subject, &status).await
 }

@@ -88,6 +88,7 @@ pub fn of_action(
         | Action::AbandonMember { .. }
         | Action::ApplyObjects
         | Action::TakeUpgradeSnapshot
+        | Action::FinishJob { .. }
         | Action::ReservePublicAddress
         | Action::FreePublicAddress
         | Action::CreateBackupPolicy

@@ -61,7 +61,10 @@ pub(super) fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
 /// say goodbye to the old ones.
 fn undisturbed(inputs: &Inputs<'_>, backends: Vec<SocketAddr>) -> Vec<SocketAddr> {
     let departing = || Some(membership::departing(inputs)).filter(|departing| !departing.is_empty());
-    let stopped = rolling::next(inputs)
+    let stopped = inputs
+        .defragmenting()
+        .and_then(|ordinal| inputs.status.member(ordinal))
+        .or_else(|| rolling::next(inputs))
         .map(|record| vec![record])
         .or_else(departing)
         .or_else(|| space::next(inputs).map(|(record, _)| vec![record]))

@@ -104,11 +104,17 @@ impl<'a> Inputs<'a> {
         self.observed_members().filter(|(record, member)| serves(member, cluster_id) && votes(record)).collect()
     }
 
-    /// Whether all is there that the member takes to be started: its certificates, and its binaries, as far as they
-    /// are those of the desired version.
+    /// Whether the member's certificates and binaries are there.
     pub(super) fn can_start(&self, record: &MemberRecord) -> bool {
         let is_wanted = record.run.version == *self.status.version(&self.instance.spec);
-        self.observed.credentials && (self.observed.installed || !is_wanted)
+        let is_missing = self.observed.missing_versions.contains(&record.run.version);
+        self.observed.credentials && (self.observed.installed || !is_wanted) && !is_missing
+    }
+
+    /// The member that is being defragmented, with or without a job.
+    pub(super) fn defragmenting(&self) -> Option<u32> {
+        let recorded = self.status.defragmenting.filter(|running| running.continues(self.observed, self.now));
+        self.observed.defragmenting().or(recorded.map(|running| running.ordinal))
     }
 
     /// When the member last ended or could not be started, and how many times in a row.

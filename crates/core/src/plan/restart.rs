@@ -44,9 +44,10 @@ pub(super) fn missing(inputs: &Inputs<'_>) -> Plan {
     if inputs.observed.credentials { install(inputs) } else { Action::IssueCredentials.because(Fact::NoCertificates) }
 }
 
-/// Brings the binaries of the desired version.
+/// Installs the missing versions of etcd.
 pub(super) fn install(inputs: &Inputs<'_>) -> Plan {
-    let version = inputs.status.version(&inputs.instance.spec).clone();
+    let desired = inputs.status.version(&inputs.instance.spec);
+    let version = inputs.observed.missing_versions.first().unwrap_or(desired).clone();
     Action::InstallVersion.because(Fact::NotInstalled { version })
 }
 

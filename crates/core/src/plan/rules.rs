@@ -3,8 +3,8 @@
 use Scope::{Any, Hosted};
 
 use super::{
-    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, endpoint, internet, maintenance, membership,
-    nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space, unresponsive,
+    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, endpoint, internet, jobs, maintenance,
+    membership, nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space, unresponsive,
 };
 use crate::instance::Hosting;
 
@@ -89,6 +89,13 @@ pub const RULES: &[Rule] = &[
         "Deleting the instance: closing the endpoint, stopping the members, then removing data and records.",
         "删除实例：先关闭入口，再停止成员，最后删除数据和记录。",
         creation::delete,
+    ),
+    rule(
+        "finish-job",
+        Any,
+        "Recording the result of a background job, such as a download or a defragmentation.",
+        "记录后台作业（如下载或碎片整理）的结果。",
+        jobs::finish,
     ),
     rule(
         "pause",
@@ -273,6 +280,13 @@ pub const RULES: &[Rule] = &[
         "Providing the certificates or etcd binaries that a member needs to start.",
         "准备启动成员所缺的证书或程序。",
         restart::prepare,
+    ),
+    rule(
+        "await-maintenance",
+        Any,
+        "Waiting for a defragmentation or compaction to finish. Repairs continue, and other changes wait.",
+        "等待碎片整理或压缩完成。期间故障修复照常进行，其他变更需要等待。",
+        jobs::await_maintenance,
     ),
     rule(
         "await-members",

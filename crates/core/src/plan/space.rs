@@ -1,6 +1,6 @@
 //! NOSPACE: compact, defragment member by member, and disarm once there is space again.
 
-use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration, Timestamp, endpoint};
+use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration, Timestamp, endpoint, jobs};
 use crate::{clock::is_over, status::Relief};
 
 /// The least time between two compactions, while an owner deletes keys one after the other; and after a try that failed,
@@ -26,6 +26,10 @@ const GOOD_PERCENT: u64 = 90;
 pub(super) fn relieve(inputs: &Inputs<'_>) -> Option<Plan> {
     let serving = inputs.serving();
     if inputs.observed.out_of_space.is_empty() || serving.is_empty() || !inputs.can_spare_one() {
+        return None;
+    }
+    // Waiting is left to a later rule, so that the repairs in between continue.
+    if jobs::await_maintenance(inputs).is_some() {
         return None;
     }
     let full_members = || Fact::QuotaUsedUp { members: inputs.observed.out_of_space.len() };

@@ -35,7 +35,7 @@ pub(super) fn timeout_with(observed: &Observed, times: u32) -> SignedDuration {
 /// is asked for more than whether it serves.
 pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMember) -> bool {
     let runs = |member: &ObservedMember| member.process == Process::Running && member.data.is_present();
-    if !runs(member) || member.serving().is_some() {
+    if !runs(member) || member.serving().is_some() || status.is_defragmenting(member.ordinal) {
         return false;
     }
     if observed.membership.is_some() || status.cluster_id.is_none() {

@@ -220,6 +220,11 @@ facts! {
         "member {ordinal} has used at least {percent}% of its backend quota" / "成员 {ordinal} 已使用至少 {percent}% 的后端配额",
     SpaceIsBack "every member's database is below its quota again" / "所有成员的后端空间已恢复",
     SpaceNotFreed "not enough space could be freed, and cetcd will retry" / "未能释放足够的空间，将重试",
+    Defragmenting { ordinal: u32 }
+        "member {ordinal} is being defragmented and serves no requests until that finishes"
+        / "成员 {ordinal} 正在整理碎片，完成前不处理请求",
+    Compacting "the key history is being compacted" / "正在压缩历史版本",
+    JobFinished "a background job has finished" / "后台作业已结束",
     MostlyFreePages { ordinals: Vec<u32> }
         "the database is heavily fragmented on {ordinals}" / "成员 {ordinals} 的数据库碎片过多",
 

@@ -83,7 +83,8 @@ impl Status {
         let strangers = self.strangers.iter_mut().map(|stranger| &mut stranger.since);
         let quarantined = self.quarantined.iter_mut().map(|copy| &mut copy.since);
         let own = own.into_iter().flatten().chain(self.quorum.times()).chain(restored).chain(again);
-        members.chain(own).chain(conditions).chain(strangers).chain(quarantined)
+        let defragmenting = self.defragmenting.as_mut().map(|running| &mut running.since);
+        members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)
     }
 }
 

@@ -1,0 +1,66 @@
+//! The three parts of a job. Only `begin` and `finish` may write the status, because `run` has an old copy of it.
+
+use cetcd_core::{action::Action, status::UpgradeSnapshot};
+
+use super::{Subject, maintenance};
+use crate::{Error, Result, World};
+
+/// The result of a job that succeeded.
+pub(crate) enum Output {
+    /// The next observation shows the result.
+    Nothing,
+    UpgradeSnapshot(UpgradeSnapshot),
+    Compacted {
+        revision: i64,
+    },
+    Defragmented {
+        ordinal: u32,
+        seconds: u32,
+    },
+}
+
+/// Records the intent. It runs in the reconciliation that starts the job, so it must be quick.
+pub(crate) async fn begin(world: &World, subject: &Subject<'_>, action: &Action) -> Result<()> {
+    match action {
+        Action::Defragment { ordinal } => maintenance::begin_defragmentation(world, subject, *ordinal).await,
+        _ => Ok(()),
+    }
+}
+
+/// Does the slow work in the background. It can be dropped at any await point.
+pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -> Result<Output> {
+    match action {
+        Action::InstallVersion => install(world, subject).await,
+        Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
+        Action::Compact => maintenance::compact(world, subject).await,
+        Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,
+        _ => Err(Error::WrongExecutor { action: action.name() }),
+    }
+}
+
+/// Records the result in the current status. It runs in a later reconciliation, and is repeated after a conflict.
+pub(crate) async fn finish(
+    world: &World,
+    subject: &Subject<'_>,
+    action: &Action,
+    result: Result<&Output, &Error>,
+) -> Result<()> {
+    match (result, action) {
+        (Ok(Output::UpgradeSnapshot(snapshot)), _) => maintenance::note_snapshot(world, subject, snapshot).await,
+        (Ok(Output::Compacted { revision }), _) => maintenance::note_compaction(world, subject, *revision).await,
+        (Ok(Output::Defragmented { ordinal, seconds }), _) => {
+            maintenance::note_defragmentation(world, subject, *ordinal, *seconds).await
+        }
+        (Err(_), Action::Compact | Action::Defragment { .. }) => maintenance::note_failure(world, subject).await,
+        (Ok(Output::Nothing) | Err(_), _) => Ok(()),
+    }
+}
+
+/// Installs the versions that existing members need first, because those members may be down.
+async fn install(world: &World, subject: &Subject<'_>) -> Result<Output> {
+    let desired = subject.status.value.version(&subject.instance.value.spec);
+    for version in subject.observed.missing_versions.iter().chain([desired]) {
+        world.software.ensure(version).await?;
+    }
+    Ok(Output::Nothing)
+}

@@ -1,0 +1,187 @@
+//! The jobs of one instance. They exist only in memory, and dropping them aborts them. See `docs/design/jobs.md`.
+
+use std::{collections::BTreeMap, sync::Arc};
+
+use cetcd_core::{
+    Instance, Status,
+    action::Action,
+    clock::is_over,
+    job::{Job, JobState, Purpose},
+    observed::Observed,
+    reason::Reason,
+};
+use cetcd_store::records::{InstanceCertificates, Record};
+use futures::{FutureExt, future::RemoteHandle};
+use jiff::{SignedDuration, Timestamp};
+use tracing::Instrument;
+
+use crate::{
+    Result, World,
+    act::{
+        Subject,
+        job::{self, Output},
+    },
+    certificate_cache::Certificates,
+    fence,
+};
+
+/// The backoff after a job's first failure. It doubles with each further failure.
+const FIRST_BACKOFF: SignedDuration = SignedDuration::from_millis(20);
+const LONGEST_BACKOFF: SignedDuration = SignedDuration::from_secs(2);
+
+/// An action with the decision that led to it.
+#[derive(Clone)]
+pub(crate) struct Planned {
+    pub action: Action,
+    pub rule: &'static str,
+    pub because: Reason,
+    pub at: Timestamp,
+}
+
+/// The jobs of one instance, by the name of their action.
+#[derive(Default)]
+pub(crate) struct Jobs {
+    started: BTreeMap<&'static str, Started>,
+    failures: BTreeMap<&'static str, Failures>,
+}
+
+struct Started {
+    planned: Planned,
+    purpose: Option<Purpose>,
+    progress: Progress,
+}
+
+enum Progress {
+    Running(RemoteHandle<Result<Output>>),
+    Finished(Result<Output>),
+}
+
+/// Consecutive failures of one kind of job.
+#[derive(Clone, Copy)]
+struct Failures {
+    times: u32,
+    last: Timestamp,
+}
+
+impl Jobs {
+    /// Collects results. Call it before observing the members, so that a finished job's effects are in the observation.
+    pub fn poll(&mut self) {
+        for job in self.started.values_mut() {
+            if let Progress::Running(handle) = &mut job.progress
+                && let Some(result) = handle.now_or_never()
+            {
+                job.progress = Progress::Finished(result);
+            }
+        }
+    }
+
+    /// Aborts the jobs whose purpose has changed, and adds the others to `observed`.
+    pub fn show(&mut self, instance: &Instance, status: &Status, observed: &mut Observed) {
+        self.started.retain(|name, job| {
+            let is_needed = Purpose::of(&job.planned.action, instance, status, observed) == job.purpose;
+            if !is_needed {
+                tracing::info!(instance = %instance.id, action = name, "aborted a job that is no longer needed");
+                self.failures.remove(name);
+            }
+            is_needed
+        });
+        let shown = |job: &Started| Job {
+            action: job.planned.action.clone(),
+            started_at: job.planned.at,
+            state: match job.progress {
+                Progress::Running(_) => JobState::Running,
+                Progress::Finished(Ok(_)) => JobState::Succeeded,
+                Progress::Finished(Err(_)) => JobState::Failed,
+            },
+        };
+        observed.jobs = self.started.values().map(shown).collect();
+    }
+
+    /// Whether a job of this kind failed too recently to be started again.
+    pub fn is_backing_off(&self, action: &Action, now: Timestamp) -> bool {
+        self.failures.get(action.name()).is_some_and(|failures| {
+            let backoff = FIRST_BACKOFF.saturating_mul(1 << failures.times.saturating_sub(1).min(10));
+            !is_over(failures.last, backoff.min(LONGEST_BACKOFF), now)
+        })
+    }
+
+    /// Whether a running job repeats one that failed.
+    pub fn is_retrying(&self) -> bool {
+        self.started.keys().any(|name| self.failures.contains_key(name))
+    }
+
+    /// Records the job's intent and starts it in the background.
+    pub async fn start(&mut self, world: &World, subject: &Subject<'_>, planned: &Planned) -> Result<()> {
+        let action = planned.action.clone();
+        fence::while_leading(world.leadership.as_ref(), job::begin(world, subject, &action)).await?;
+        let purpose = Purpose::of(&action, &subject.instance.value, &subject.status.value, subject.observed);
+        let (id, name) = (subject.instance.value.id.clone(), action.name());
+        let span = tracing::trace_span!(target: "cetcd::trace", "job", instance = %id, action = name);
+        let (own_world, copy) = (world.clone(), OwnedSubject::of(subject));
+        let work = async move {
+            let (world, subject) = (&own_world, copy.borrowed());
+            fence::while_leading(world.leadership.as_ref(), job::run(world, &subject, &action)).await
+        };
+        let (work, handle) = work.instrument(span).remote_handle();
+        world.spawner.spawn(id, work.boxed());
+        self.started.insert(name, Started { planned: planned.clone(), purpose, progress: Progress::Running(handle) });
+        Ok(())
+    }
+
+    /// Records the result of a finished job and forgets the job. Returns its action and its outcome, or `None` if the status
+    /// was written meanwhile and the next reconciliation has to try again.
+    ///
+    /// A result that the store refuses is dropped, because keeping it would hold back repairs.
+    pub async fn finish(
+        &mut self,
+        world: &World,
+        subject: &Subject<'_>,
+        name: &'static str,
+    ) -> Option<(Planned, Result<()>)> {
+        let Started { planned, progress: Progress::Finished(result), .. } = self.started.get(name)? else {
+            return None;
+        };
+        let recording = job::finish(world, subject, &planned.action, result.as_ref());
+        let recorded = fence::while_leading(world.leadership.as_ref(), recording).await;
+        if recorded.as_ref().is_err_and(crate::Error::is_race) {
+            return None;
+        }
+        let Started { planned, progress: Progress::Finished(result), .. } = self.started.remove(name)? else {
+            return None;
+        };
+        let outcome = result.and(recorded);
+        if outcome.is_ok() {
+            self.failures.remove(name);
+        } else {
+            let times = self.failures.get(name).map_or(0, |failures| failures.times).saturating_add(1);
+            self.failures.insert(name, Failures { times, last: world.clock.now() });
+        }
+        Some((planned, outcome))
+    }
+}
+
+/// The subject as it was when a job started.
+struct OwnedSubject {
+    instance: Record<Instance>,
+    status: Record<Status>,
+    observed: Observed,
+    certificates: Option<Arc<Certificates>>,
+    issued: Option<Record<InstanceCertificates>>,
+}
+
+impl OwnedSubject {
+    fn of(subject: &Subject<'_>) -> Self {
+        Self {
+            instance: subject.instance.clone(),
+            status: subject.status.clone(),
+            observed: subject.observed.clone(),
+            certificates: subject.certificates.cloned(),
+            issued: subject.issued.cloned(),
+        }
+    }
+
+    fn borrowed(&self) -> Subject<'_> {
+        let Self { instance, status, observed, certificates, issued } = self;
+        Subject { instance, status, observed, certificates: certificates.as_ref(), issued: issued.as_ref() }
+    }
+}

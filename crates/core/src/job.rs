@@ -1,0 +1,83 @@
+//! Jobs: long actions that run in the background while the planner keeps deciding. See `docs/design/jobs.md`.
+
+use jiff::Timestamp;
+
+use crate::{
+    EtcdVersion, Instance, Status, action::Action, backup::Snapshot, observed::Observed, operation::Operation,
+};
+
+/// A job that is running, or whose result is not recorded yet. An instance has at most one job of each kind of action.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Job {
+    /// The action that it performs.
+    pub action: Action,
+    /// When it was started.
+    pub started_at: Timestamp,
+    /// Its state just before the members were observed.
+    pub state: JobState,
+}
+
+/// The state of a job.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum JobState {
+    /// It has not finished.
+    Running,
+    /// It has finished without an error.
+    Succeeded,
+    /// It has finished with an error.
+    Failed,
+}
+
+/// The reason for a job. When the purpose changes, the job is aborted and its result is discarded.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Purpose {
+    /// The desired version, and the missing versions that members still run.
+    Versions(EtcdVersion, Vec<EtcdVersion>),
+    /// The name of the snapshot that a change begins with.
+    Snapshot(String),
+    /// Maintenance of a cluster.
+    Maintenance {
+        /// The ID of the cluster.
+        cluster_id: u64,
+        /// The generation of the request that the result counts for.
+        request: Option<u64>,
+    },
+}
+
+impl Purpose {
+    /// Returns the current purpose of a job that performs `action`, or `None` if no such job should be running.
+    pub fn of(action: &Action, instance: &Instance, status: &Status, observed: &Observed) -> Option<Self> {
+        if instance.spec.requests.deleting {
+            return None;
+        }
+        let maintenance = |request| {
+            let is_replaced = status.restore_under_way(instance).is_some() || status.quorum.recovery().is_some();
+            status.cluster_id.filter(|_| !is_replaced).map(|cluster_id| Self::Maintenance { cluster_id, request })
+        };
+        match action {
+            Action::InstallVersion => {
+                Some(Self::Versions(status.version(&instance.spec).clone(), observed.missing_versions.clone()))
+            }
+            Action::TakeUpgradeSnapshot => Some(Self::Snapshot(Snapshot::name_before_change(instance, status))),
+            Action::Compact => maintenance(Operation::under_way(instance, status).map(|request| request.generation)),
+            // etcd cannot interrupt a defragmentation, so it is still observed after its task was cancelled.
+            Action::Defragment { .. } => maintenance(None),
+            _ => None,
+        }
+    }
+}
+
+impl Observed {
+    /// Returns the job of the same kind as `action`.
+    pub fn job_like(&self, action: &Action) -> Option<&Job> {
+        self.jobs.iter().find(|job| job.action.name() == action.name())
+    }
+
+    /// Returns the member that a job is defragmenting.
+    pub fn defragmenting(&self) -> Option<u32> {
+        self.jobs.iter().find_map(|job| match job.action {
+            Action::Defragment { ordinal } => Some(ordinal),
+            _ => None,
+        })
+    }
+}

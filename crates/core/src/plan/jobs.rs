@@ -1,0 +1,27 @@
+//! Recording the results of jobs, and holding back changes while a job works on the members.
+
+use super::{Action, Fact, Inputs, Plan, Step};
+use crate::job::JobState;
+
+/// Records the result of a finished job.
+pub(super) fn finish(inputs: &Inputs<'_>) -> Option<Plan> {
+    let job = inputs.observed.jobs.iter().find(|job| job.state != JobState::Running)?;
+    Some(Action::FinishJob { name: job.action.name() }.because(Fact::JobFinished))
+}
+
+/// Waits while a member is defragmented or the history is compacted. Only repairs come before this rule.
+pub(super) fn await_maintenance(inputs: &Inputs<'_>) -> Option<Plan> {
+    let because = match inputs.defragmenting() {
+        Some(ordinal) => Fact::Defragmenting { ordinal },
+        None => inputs.observed.job_like(&Action::Compact).map(|_| Fact::Compacting)?,
+    };
+    Some(Plan::wait(None, because))
+}
+
+/// Turns the start of a job that is already running into a wait. A rule therefore asks for its job until the result is there.
+pub(super) fn unless_running(inputs: &Inputs<'_>, step: Step) -> Step {
+    match step {
+        Step::Act(action) if inputs.observed.job_like(&action).is_some() => Step::Wait { until: None },
+        step => step,
+    }
+}
