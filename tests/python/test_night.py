@@ -4,7 +4,6 @@ Each must show what is wrong, its cause and the next command, in both languages,
 """
 
 import contextlib
-import ctypes
 import json
 import os
 import re
@@ -15,6 +14,7 @@ import time
 import grpc
 import pytest
 from support.command import cetcd
+from support.disk import mount_small_disk
 from support.etcd import Client
 from support.members import made, member_processes, wipe
 from support.server import ROOT, VERSIONS, Server
@@ -28,18 +28,10 @@ pytestmark = pytest.mark.night
 
 WITHIN = 5  # seconds
 LANGUAGES = ("en-US", "zh-CN")
-CLONE_NEWNS = 0x20000
 
 
 def broken_patch(version):
     return version.rsplit(".", 1)[0] + ".99"
-
-
-def mount_small_disk(folder):
-    """One that can be filled, which only this process and its children see. It takes root."""
-    if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:
-        subprocess.run(["mount", "--make-rslave", "/"], check=True)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", "size=4g,mode=0700", "night", folder], check=True)
 
 
 @pytest.fixture(scope="module")

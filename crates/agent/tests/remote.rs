@@ -86,6 +86,11 @@ impl Members for Noted {
         Ok(MemberData { cluster_id: u64::MAX, member_id: 1, index: 2, revision: 3, peers: Vec::new() })
     }
 
+    async fn remove_leftovers(&self, _: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        self.note(format!("remove leftovers {ordinal}"));
+        Ok(())
+    }
+
     async fn log(&self, _: &InstanceId, _: u32, _: LogRange) -> Result<LogPage, Error> {
         Ok(LogPage::default())
     }
@@ -237,7 +242,8 @@ async fn what_the_agents_runtime_answers_is_the_answer() {
     assert_eq!([place.client, place.peer], taken);
     remote.stop(&id(), 2, Stop::AtOnce).await.unwrap();
     remote.swap_data(&id(), 1, "token").await.unwrap();
-    assert_eq!(fixture.asked(), ["stop 2 AtOnce", "swap 1 token"]);
+    remote.remove_leftovers(&id(), 0).await.unwrap();
+    assert_eq!(fixture.asked(), ["stop 2 AtOnce", "swap 1 token", "remove leftovers 0"]);
 }
 
 #[tokio::test]

@@ -132,6 +132,8 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         | Action::Compact
         | Action::Defragment { .. }
         | Action::FinishJob { .. } => Err(Error::WrongExecutor { action: action.name() }),
+        Action::RemoveLeftovers { ordinal } => Ok(world.members.remove_leftovers(&instance.id, *ordinal).await?),
+        Action::FailOperation { reason } => maintenance::fail_operation(world, subject, reason).await,
         Action::DisarmSpace => maintenance::disarm(world, subject, AlarmKind::NoSpace).await,
         Action::EnableAuth => auth::enable(world, subject).await,
         Action::DisableAuth => auth::disable(world, subject).await,

@@ -29,7 +29,7 @@ use cetcd_runtime::Software;
 pub use controller::{BackupController, BackupOutcome};
 pub use metrics::BackupMetrics;
 pub use probing::StorageProbe;
-pub use slots::Slots;
+pub use slots::{BackendGuard, Slots};
 pub use stored::{Fence, Moved, StorageDependencies, StoredBackups};
 pub(crate) use take::{Cluster, take_now};
 

@@ -8,6 +8,7 @@ use cetcd_core::{
     clock::is_over,
     job::{Job, JobState, Purpose},
     observed::Observed,
+    plan::{Decision, Step},
     reason::Reason,
 };
 use cetcd_store::records::{InstanceCertificates, Record};
@@ -16,13 +17,14 @@ use jiff::{SignedDuration, Timestamp};
 use tracing::Instrument;
 
 use crate::{
-    Result, World,
+    Error, Result, World,
     act::{
         Subject,
         job::{self, Output},
     },
     certificate_cache::Certificates,
     fence,
+    snapshot_hold::SnapshotHold,
 };
 
 /// The backoff after a job's first failure. It doubles with each further failure.
@@ -43,6 +45,7 @@ pub(crate) struct Planned {
 pub(crate) struct Jobs {
     started: BTreeMap<&'static str, Started>,
     failures: BTreeMap<&'static str, Failures>,
+    hold: SnapshotHold,
 }
 
 struct Started {
@@ -65,7 +68,8 @@ struct Failures {
 
 impl Jobs {
     /// Collects results. Call it before observing the members, so that a finished job's effects are in the observation.
-    pub fn poll(&mut self) {
+    pub fn poll(&mut self, now: Timestamp) {
+        self.hold.expire(now);
         for job in self.started.values_mut() {
             if let Progress::Running(handle) = &mut job.progress
                 && let Some(result) = handle.now_or_never()
@@ -76,7 +80,7 @@ impl Jobs {
     }
 
     /// Aborts the jobs whose purpose has changed, and adds the others to `observed`.
-    pub fn show(&mut self, instance: &Instance, status: &Status, observed: &mut Observed) {
+    pub fn show(&mut self, world: &World, instance: &Instance, status: &Status, observed: &mut Observed) {
         self.started.retain(|name, job| {
             let is_needed = Purpose::of(&job.planned.action, instance, status, observed) == job.purpose;
             if !is_needed {
@@ -95,6 +99,19 @@ impl Jobs {
             },
         };
         observed.jobs = self.started.values().map(shown).collect();
+        observed.snapshot_running =
+            observed.defragmenting().is_none() && self.hold.is_blocked(&world.slots, &instance.id);
+    }
+
+    /// Holds new snapshots back while a defragmentation is about to start.
+    pub fn hold_snapshots(&mut self, world: &World, instance: &Instance, status: &Status, decision: &Decision) {
+        let now = world.clock.now();
+        let is_replaced = instance.spec.requests.deleting || status.restore_under_way(instance).is_some();
+        if decision.awaits_snapshot() || decision.prepares_defragmentation() {
+            self.hold.request(&world.slots, &instance.id, now);
+        } else if is_replaced || decision.step == Step::Converged {
+            self.hold.release();
+        }
     }
 
     /// Whether a job of this kind failed too recently to be started again.
@@ -113,12 +130,19 @@ impl Jobs {
     /// Records the job's intent and starts it in the background.
     pub async fn start(&mut self, world: &World, subject: &Subject<'_>, planned: &Planned) -> Result<()> {
         let action = planned.action.clone();
+        let backend = if matches!(action, Action::Defragment { .. }) {
+            let guard = self.hold.take(&world.slots, &subject.instance.value.id, planned.at);
+            Some(guard.ok_or_else(|| Error::Conflict { what: "the set of running snapshots".to_owned() })?)
+        } else {
+            None
+        };
         fence::while_leading(world.leadership.as_ref(), job::begin(world, subject, &action)).await?;
         let purpose = Purpose::of(&action, &subject.instance.value, &subject.status.value, subject.observed);
         let (id, name) = (subject.instance.value.id.clone(), action.name());
         let span = tracing::trace_span!(target: "cetcd::trace", "job", instance = %id, action = name);
         let (own_world, copy) = (world.clone(), OwnedSubject::of(subject));
         let work = async move {
+            let _backend = backend;
             let (world, subject) = (&own_world, copy.borrowed());
             fence::while_leading(world.leadership.as_ref(), job::run(world, &subject, &action)).await
         };
@@ -143,7 +167,7 @@ impl Jobs {
         };
         let recording = job::finish(world, subject, &planned.action, result.as_ref());
         let recorded = fence::while_leading(world.leadership.as_ref(), recording).await;
-        if recorded.as_ref().is_err_and(crate::Error::is_race) {
+        if recorded.as_ref().is_err_and(Error::is_race) {
             return None;
         }
         let Started { planned, progress: Progress::Finished(result), .. } = self.started.remove(name)? else {

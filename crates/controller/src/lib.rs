@@ -30,6 +30,7 @@ mod reading;
 mod reconcile;
 mod record;
 mod refresh;
+mod snapshot_hold;
 mod spawn;
 mod status_overlay;
 mod unrecorded;

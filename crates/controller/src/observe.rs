@@ -147,7 +147,9 @@ pub(crate) async fn observe(
         } else {
             missing_versions(world, instance, status).await?
         },
+        // The reconciler knows these two.
         jobs: Vec::new(),
+        snapshot_running: false,
         unobserved,
         members,
         membership,

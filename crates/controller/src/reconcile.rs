@@ -151,6 +151,7 @@ impl Reconciler {
         };
         inputs.may_refresh = self.refresh.is_allowed(&inputs);
         let decision = decide(&inputs);
+        self.jobs.hold_snapshots(&self.world, &instance.value, &status.value, &decision);
         let failure = self.failure(&decision, &status.value, &observed);
         let events = self.unrecorded.waiting();
         let findings = Findings { inputs, decision: &decision, failure, served: &self.served, events };
@@ -174,7 +175,7 @@ impl Reconciler {
         };
         let took = self.world.clock.now().duration_since(began).as_secs_f64();
         self.metrics.saw(&self.id, status.value.phase, &observed.issued, took);
-        let Decision { rule, because, step } = decision;
+        let Decision { rule, because, step, .. } = decision;
         let rule = rule.map_or("", |rule| rule.name);
         match step {
             Step::Act(action) if self.jobs.is_backing_off(&action, now) => Ok(Reconciled::Failed),
@@ -203,9 +204,9 @@ impl Reconciler {
     async fn observe(&mut self, instance: &Instance, status: &Status, began: Timestamp) -> Result<(Observed, bool)> {
         // An observation that fails may have found the data that the one before missed: absences are counted anew then.
         let mut absences = mem::take(&mut self.absences);
-        self.jobs.poll();
+        self.jobs.poll(began);
         let mut observed = observe(&self.world, &self.reading, instance, status, &mut self.memory).await?;
-        self.jobs.show(instance, status, &mut observed);
+        self.jobs.show(&self.world, instance, status, &mut observed);
         let confirms = self.world.confirms_loss;
         let is_unconfirmed = confirms && absences.confirm(&mut observed, status, began, self.world.clock.now());
         self.absences = absences;

@@ -8,7 +8,7 @@ use cetcd_core::{
     condition::{self, ConditionKind},
     event::{self, Event},
     health, membership,
-    plan::{Decision, Inputs, Step, auth_is_as_wanted, is_unresponsive},
+    plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive},
     progress, quarantine,
     reason::Reason,
     recovery,
@@ -77,8 +77,13 @@ pub(crate) async fn record(
             passed = passed.min(task.steps.len() - 1);
         }
         let abandoned = status.value.abandoned(&instance.value.spec).filter(|_| task.kind == TaskKind::UpgradeInstance);
-        if let Some(failed) = abandoned {
-            task.fail(failed.reason.clone(), now);
+        // A failed operation is reported once it has been cleaned up.
+        let is_tidy = findings.decision.step == Step::Converged || !observed.members.iter().any(has_leftovers);
+        let operation =
+            status.value.operation.as_ref().filter(|progress| is_tidy && progress.generation == task.generation);
+        let given_up = operation.and_then(|progress| progress.failure.as_ref());
+        if let Some(reason) = abandoned.map(|failed| &failed.reason).or(given_up) {
+            task.fail(reason.clone(), now);
             txn = txn.when(Compare::mod_revision(records::task_key(&task), revision)).then(records::put_task(&task));
             changed = true;
             ended.push(task);

@@ -3,7 +3,7 @@
 
 use std::net::SocketAddr;
 
-use crate::{EtcdVersion, certificates::Handover, internet::PublicRoute, recovery::Survivor};
+use crate::{EtcdVersion, certificates::Handover, internet::PublicRoute, reason::Reason, recovery::Survivor};
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -132,6 +132,16 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
+    /// Remove the temporary files of a failed defragmentation.
+    RemoveLeftovers {
+        /// The member that has them.
+        ordinal: u32,
+    },
+    /// Record that the requested operation cannot be done, which fails its task.
+    FailOperation {
+        /// Why.
+        reason: Reason,
+    },
     /// Record the result of a finished job.
     FinishJob {
         /// The [name](Self::name) of the job's action.
@@ -233,7 +243,7 @@ pub enum Action {
 }
 
 impl Action {
-    /// Whether it only brings back what the records say already: it may be done while nothing can be recorded.
+    /// Whether it may be done while nothing can be recorded, because it changes nothing that the records say.
     pub fn needs_no_record(&self) -> bool {
         matches!(
             self,
@@ -241,6 +251,7 @@ impl Action {
                 | Self::ServeEndpoint { .. }
                 | Self::DeliverCertificates { .. }
                 | Self::ApplyObjects
+                | Self::RemoveLeftovers { .. }
                 | Self::FinishJob { .. }
         )
     }
@@ -287,6 +298,8 @@ impl Action {
             Self::TakeUpgradeSnapshot => "take_upgrade_snapshot",
             Self::Compact => "compact",
             Self::Defragment { .. } => "defragment",
+            Self::RemoveLeftovers { .. } => "remove_leftovers",
+            Self::FailOperation { .. } => "fail_operation",
             Self::FinishJob { .. } => "finish_job",
             Self::DisarmSpace => "disarm_space",
             Self::EnableAuth => "enable_auth",

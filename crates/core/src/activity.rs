@@ -25,7 +25,7 @@ pub struct Activity {
 impl Activity {
     /// What follows from a decision, where it was `before`. None where all is as desired.
     pub fn of(decision: &Decision, before: Option<&Self>, now: Timestamp) -> Option<Self> {
-        let (rule, waits) = (decision.rule?.name, matches!(decision.step, Step::Wait { .. }));
+        let (rule, waits) = (decision.rule?.name, matches!(decision.step, Step::Wait { .. }) && !decision.runs_job);
         let same = before.filter(|before| before.rule == rule && before.waits == waits);
         let since = same.map_or(now, |before| before.since);
         Some(Self { rule: rule.to_owned(), waits, since, reason: decision.because.clone() })

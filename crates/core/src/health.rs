@@ -41,6 +41,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         Some(Fact::ResourcesUnlimited { ordinal: member.ordinal, error: member.unlimited.clone()? })
     });
     let full = Some(observed.out_of_space.len()).filter(|members| *members > 0);
+    let used_up = |members| Reason::from(Fact::QuotaUsedUp { members }).and(lack_of_room(observed, |_| true));
     let quorum_reason = match status.quorum.loss() {
         Some(loss) => {
             // The error of a running member only repeats that it does not respond.
@@ -58,7 +59,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
                 .collect::<Reason>(),
         ),
         unless(ConditionKind::ResourcesLimited, unlimited.collect::<Reason>()),
-        unless(ConditionKind::SpaceLeft, full.map(|members| Fact::QuotaUsedUp { members })),
+        unless(ConditionKind::SpaceLeft, full.map(used_up).unwrap_or_default()),
         quota_left(status, observed),
         fragmentation(observed),
         consistency(status, observed),
@@ -294,7 +295,16 @@ fn quota_step(record: &MemberRecord, observed: &Observed) -> Option<u64> {
 fn fragmentation(observed: &Observed) -> Found {
     let members = observed.members.iter().filter(|member| is_worthwhile(member));
     let ordinals: Vec<u32> = members.map(|member| member.ordinal).collect();
-    unless(ConditionKind::Fragmentation, (!ordinals.is_empty()).then_some(Fact::MostlyFreePages { ordinals }))
+    let fragmented = (!ordinals.is_empty()).then_some(Fact::MostlyFreePages { ordinals });
+    unless(ConditionKind::Fragmentation, Reason::from(fragmented).and(lack_of_room(observed, is_worthwhile)))
+}
+
+/// Names the members that need a defragmentation and lack the disk space for it. It has no figures, because each change of a
+/// condition is a write to the store.
+fn lack_of_room(observed: &Observed, needs_it: impl Fn(&ObservedMember) -> bool) -> Option<Fact> {
+    let short = observed.members.iter().filter(|member| needs_it(member) && plan::shortage(observed, member).is_some());
+    let ordinals: Vec<u32> = short.map(|member| member.ordinal).collect();
+    (!ordinals.is_empty()).then_some(Fact::DefragmentationNeedsRoom { ordinals })
 }
 
 /// Whether members hold the same data, as far as is known: the alarm CORRUPT says that they may not, and is wrong where

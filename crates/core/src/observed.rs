@@ -31,6 +31,8 @@ pub struct Observed {
     pub missing_versions: Vec<EtcdVersion>,
     /// Jobs that are running or have just finished.
     pub jobs: Vec<Job>,
+    /// Whether a snapshot is being read from a member.
+    pub snapshot_running: bool,
     /// Every member that is recorded or of which anything is left, by ordinal.
     pub members: Vec<ObservedMember>,
     /// The cluster's own list of its members; absent where none could be had, for example without a quorum.
@@ -199,6 +201,8 @@ pub struct ObservedMember {
     pub health: Health,
     /// Bytes that its data takes on disk, as last measured.
     pub disk_bytes: u64,
+    /// The space beside its database, if the runtime reports it.
+    pub space: Option<DataSpace>,
     /// Why its CPU and memory limits are not in force, where they were asked for and are not.
     pub unlimited: Option<String>,
     /// None of the CAs that it was started with holds now: it accepts neither clients nor peers.
@@ -207,6 +211,15 @@ pub struct ObservedMember {
     pub last_error: Option<String>,
     /// What it said of its own files when its process ended, where they keep it from running.
     pub bad_data: Option<String>,
+}
+
+/// The file system that holds a member's database.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DataSpace {
+    /// Bytes that can still be written.
+    pub free_bytes: u64,
+    /// Whether a failed defragmentation left temporary files.
+    pub has_leftovers: bool,
 }
 
 /// State of a member's process.
@@ -334,6 +347,7 @@ impl ObservedMember {
             presents: OnDisk::Same,
             health: Health::NotAsked,
             disk_bytes: 0,
+            space: None,
             unlimited: None,
             trusts_no_ca: false,
             last_error: None,

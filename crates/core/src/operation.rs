@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use crate::{Instance, Status, action::Action};
+use crate::{Instance, Status, action::Action, reason::Reason};
 
 /// Nothing is done to the instance, since a person works on it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -63,6 +63,9 @@ pub struct OperationProgress {
     pub generation: u64,
     /// The members that are done; empty for an operation of one step.
     pub members: BTreeSet<u32>,
+    /// Why the operation was given up.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub failure: Option<Reason>,
 }
 
 impl Operation {
@@ -85,7 +88,14 @@ impl Operation {
 
     /// Whether it has yet to come to this member.
     pub fn awaits(&self, status: &Status, ordinal: u32) -> bool {
-        self.names(ordinal) && self.progress(status).is_none_or(|progress| !progress.members.contains(&ordinal))
+        let is_left = |progress: &OperationProgress| progress.failure.is_none() && !progress.members.contains(&ordinal);
+        self.names(ordinal) && self.progress(status).is_none_or(is_left)
+    }
+
+    /// Its progress once it is given up for `reason`.
+    pub fn failed(&self, status: &Status, reason: Reason) -> OperationProgress {
+        let members = self.progress(status).map(|progress| progress.members.clone()).unwrap_or_default();
+        OperationProgress { generation: self.generation, members, failure: Some(reason) }
     }
 
     /// How far it is once `action` was done, whichever rule decided that; absent where the action is no part of it.
@@ -99,6 +109,7 @@ impl Operation {
             _ => return None,
         };
         let before = self.progress(status).into_iter().flat_map(|progress| &progress.members);
-        Some(OperationProgress { generation: self.generation, members: before.chain(done).copied().collect() })
+        let failure = self.progress(status).and_then(|progress| progress.failure.clone());
+        Some(OperationProgress { generation: self.generation, members: before.chain(done).copied().collect(), failure })
     }
 }

@@ -8,6 +8,7 @@ mod auth;
 mod certificates;
 mod corrupt;
 mod creation;
+mod defragment;
 mod endpoint;
 #[cfg(test)]
 mod evidence;
@@ -36,6 +37,8 @@ pub use self::corrupt::{
     AGAIN_AFTER, Agreement, MOST_REPLACEMENTS, agreeing, agreement, is_the_only_one_left, may_be_replaced,
 };
 pub use self::creation::is_placed;
+pub use self::defragment::has_leftovers;
+pub(crate) use self::defragment::shortage;
 pub use self::endpoint::serving_clients;
 pub use self::inputs::{Inputs, serves};
 pub use self::internet::not_public;
@@ -63,6 +66,8 @@ pub struct Decision {
     pub because: Reason,
     /// What to do.
     pub step: Step,
+    /// Whether the rule asks for a job that is already running. The step is then a wait.
+    pub runs_job: bool,
 }
 
 /// What to do now.
@@ -113,13 +118,16 @@ impl Action {
 pub fn decide(inputs: &Inputs<'_>) -> Decision {
     for rule in RULES.iter().filter(|rule| rule.scope.covers(&inputs.instance.spec.hosting)) {
         if let Some(Plan { step, because }) = (rule.ask)(inputs) {
-            let decision = Decision { rule: Some(rule), because, step: jobs::unless_running(inputs, step) };
+            // A rule asks for its job until the result is there.
+            let runs_job = matches!(&step, Step::Act(action) if inputs.observed.job_like(action).is_some());
+            let step = if runs_job { Step::Wait { until: None } } else { step };
+            let decision = Decision { rule: Some(rule), because, step, runs_job };
             #[cfg(test)]
             evidence::note(&decision);
             return decision;
         }
     }
-    Decision { rule: None, because: Reason::default(), step: Step::Converged }
+    Decision { rule: None, because: Reason::default(), step: Step::Converged, runs_job: false }
 }
 
 #[cfg(test)]

@@ -119,13 +119,17 @@ impl Installer for Versions {
         if let Some(binaries) = self.binaries(version) {
             return Ok(binaries);
         }
-        let lock = self.lock_of(version);
-        let _one_at_a_time = lock.lock().await;
+        let one_at_a_time = self.lock_of(version).lock_owned().await;
         if let Some(binaries) = self.options.binaries(version) {
             return Ok(binaries);
         }
         let (options, wanted) = (Arc::clone(&self.options), version.clone());
-        tokio::task::spawn_blocking(move || options.bring(&wanted))
+        let download = move || {
+            // The download continues if the caller is aborted, and must keep the lock until it finishes.
+            let _one_at_a_time = one_at_a_time;
+            options.bring(&wanted)
+        };
+        tokio::task::spawn_blocking(download)
             .await
             .map_err(|error| Error::io(format!("install etcd {version}"))(io::Error::other(error)))?
     }

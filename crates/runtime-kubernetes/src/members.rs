@@ -143,6 +143,10 @@ impl Members for Runtime {
         self.member(ordinal)?.examine(id, ordinal).await
     }
 
+    async fn remove_leftovers(&self, id: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        self.member(ordinal)?.remove_leftovers(id, ordinal).await
+    }
+
     async fn log(&self, id: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
         self.member(ordinal)?.log(id, ordinal, range).await
     }

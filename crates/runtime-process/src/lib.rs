@@ -35,6 +35,7 @@ mod quarantine;
 mod record;
 mod replace;
 mod services;
+mod space;
 mod spawn;
 mod supervised;
 

@@ -293,6 +293,8 @@ impl Member {
         let certificates = Arc::clone(&self.certificates);
         let observed =
             blocking(move || Ok(observe(&dir, &mut certificates.lock().unwrap_or_else(PoisonError::into_inner)))).await;
+        let data_dir = at.clone();
+        let space = blocking(move || Ok(super::space::observe(&data_dir))).await.ok().flatten();
         let OnDisk { data, restored, started_with, launched, doubt, presents, trusted } =
             observed.unwrap_or_else(|error| OnDisk {
                 data: unknown(&at, &error),
@@ -326,6 +328,7 @@ impl Member {
             shown: validity.flatten(),
             trusted,
             disk_bytes,
+            space,
             unlimited: limits.unlimited.clone(),
             last_words,
         }

@@ -25,7 +25,7 @@ use super::{
     disks::{Place, measure},
     files, logs,
     member::{self, Member, Tools, blocking},
-    members_dir, quarantine, spawn,
+    members_dir, quarantine, space, spawn,
 };
 use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
 
@@ -181,6 +181,12 @@ impl Members for ProcessMembers {
         let failed = Error::io(format!("read {}", data.display()));
         let launcher = Arc::clone(&self.launcher);
         blocking(move || launcher.examine(&data)).await.map_err(failed)
+    }
+
+    async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        let data = member::paths(&self.members_dir().join(instance.as_str()).join(ordinal.to_string())).data;
+        let failed = Error::io(format!("remove temporary files in {}", data.display()));
+        blocking(move || space::remove_leftovers(&data)).await.map_err(failed)
     }
 
     async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {

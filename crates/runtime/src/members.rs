@@ -8,7 +8,7 @@ use cetcd_core::{
     certificates::Validity,
     disk::Disk,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
-    observed::{MemberData, Process},
+    observed::{DataSpace, MemberData, Process},
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
 };
@@ -55,6 +55,10 @@ pub trait Members: Send + Sync + 'static {
 
     /// Reads what the member's data says of it, without its process: for one that does not answer.
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error>;
+
+    /// Removes the temporary files that a failed defragmentation left beside the member's database. A file that etcd is
+    /// still writing is kept.
+    async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error>;
 
     /// Reads what the member's process wrote, whether it runs or not. One that never ran has no lines.
     async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error>;
@@ -173,6 +177,9 @@ pub struct MemberView {
     pub trusted: Option<Validity>,
     /// Bytes that its data directory takes on disk, as last measured.
     pub disk_bytes: u64,
+    /// The space beside its database. An agent of an earlier release does not report it.
+    #[serde(default)]
+    pub space: Option<DataSpace>,
     /// Why its CPU and memory limits are not in force, where they were asked for and are not.
     pub unlimited: Option<String>,
     /// The last lines of its output, where its process has ended.
@@ -194,6 +201,7 @@ impl MemberView {
             shown: None,
             trusted: None,
             disk_bytes: 0,
+            space: None,
             unlimited: None,
             last_words: None,
         }

@@ -65,6 +65,8 @@ pub(crate) struct Host {
     pub storage: crate::storage::Storage,
     /// The copies that restores have on the machine, by restore.
     pub fetched: BTreeMap<String, Contents>,
+    /// Slow calls, and those of them that hang.
+    pub slow: crate::jobs::SlowCalls,
     pub violations: Vec<String>,
     /// Nothing is due before; 0 where that is not known.
     pub quiet_until: i64,
@@ -98,6 +100,10 @@ pub(crate) struct Member {
     pub unlinked: bool,
     /// Its backend is full of free pages.
     pub full: bool,
+    /// Its disk has no room for a second copy of the database.
+    pub disk_full: bool,
+    /// A failed defragmentation left temporary files.
+    pub has_leftovers: bool,
     /// Its files keep it from running.
     pub rotten: bool,
     /// Its keys are not those of the others.
@@ -187,6 +193,8 @@ impl Member {
             data: None,
             unlinked: false,
             full: false,
+            disk_full: false,
+            has_leftovers: false,
             rotten: false,
             differs: false,
             unresponsive: false,

@@ -30,6 +30,7 @@ mod fakes;
 mod fault;
 mod gate;
 mod host;
+pub mod jobs;
 mod lies;
 mod misfortune;
 mod nodes;

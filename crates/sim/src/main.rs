@@ -1,16 +1,17 @@
 //! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`; with lost stores,
-//! `--services A..B`; with failing backup storage, `--storage A..B`; with expiry and patching, `--upkeep A..B`.
+//! `--services A..B`; with failing backup storage, `--storage A..B`; with expiry and patching, `--upkeep A..B`;
+//! with jobs that hang and full disks, `--jobs A..B`.
 
 use std::{fmt::Debug, io::Write, ops::Range, process::ExitCode};
 
 use cetcd_sim::{
-    Flaw, replicas,
+    Flaw, jobs, replicas,
     scenario::{self, Options},
     services::{self, Without},
     storage, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --jobs A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -29,6 +30,11 @@ fn main() -> ExitCode {
                 return run_seeds(seeds, "failing storage", |seed, counts| storage::run(seed, Flaw::None, counts));
             }
             "--upkeep" => return run_seeds(seeds, "expiry and patching", upkeep::run),
+            "--jobs" => {
+                return run_seeds(seeds, "hanging jobs and full disks", |seed, counts| {
+                    jobs::run(seed, Flaw::None, counts)
+                });
+            }
             _ => {}
         }
     }

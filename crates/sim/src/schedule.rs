@@ -17,7 +17,7 @@ use cetcd_core::{
 };
 
 use crate::{
-    Client, Sim,
+    Client, Flaw, Sim,
     sim::State,
     tasks::{Spawner, Task},
 };
@@ -232,8 +232,10 @@ impl Schedule {
         let jobs = self.jobs.iter().enumerate().filter(|(_, (_, job))| job.is_runnable(now));
         choices.extend(jobs.map(|(index, _)| Choice::Job(index)));
         let mut earliest = i64::MAX;
+        let awaits_jobs = self.sim.state().flaw == Flaw::AwaitsJobs;
         for (id, driver) in &self.drivers {
             match driver.stage {
+                Stage::Idle { .. } if awaits_jobs && self.jobs.iter().any(|(owner, _)| owner == id) => {}
                 Stage::Idle { wake, .. } if wake > now => earliest = earliest.min(wake),
                 Stage::Busy(ref task) if !task.is_runnable(now) => {}
                 _ => choices.push(Choice::Driver(id.clone())),
@@ -254,7 +256,11 @@ impl Schedule {
             Some(Choice::Job(index)) => self.continue_job(index),
             None => self.sim.state().advance((earliest - now).clamp(1, 100)),
         }
-        self.jobs.extend(self.spawner.take());
+        for (id, job) in self.spawner.take() {
+            let host = &mut self.sim.state().host;
+            host.slow.decided.insert(id.clone(), host.last_observed.get(&id).copied().unwrap_or_default());
+            self.jobs.push((id, job));
+        }
         if self.sim.state().gate.crashed {
             self.crash();
         }

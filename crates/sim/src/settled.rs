@@ -141,7 +141,7 @@ impl State {
                 TaskKind::UpgradeInstance | TaskKind::CreateSnapshot => true,
                 _ if facts.clone().any(is_replaced) => true,
                 TaskKind::RestoreRemoteSnapshot => facts.any(|fact| matches!(fact, Fact::RestoreRefused { .. })),
-                _ => facts.any(|fact| *fact == Fact::Cancelled),
+                _ => facts.any(|fact| matches!(fact, Fact::Cancelled | Fact::NoRoomToDefragment { .. })),
             }
         };
         let abandoned = |task: &&Task| task.state == TaskState::Failed && may_fail(task);

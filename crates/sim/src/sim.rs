@@ -69,6 +69,8 @@ pub enum Flaw {
     AbsenceIsDamage,
     /// Snapshots are assumed to be where their records say.
     TrustsSnapshotRecords,
+    /// A reconciler waits for its jobs, as if they were ordinary actions.
+    AwaitsJobs,
 }
 
 /// Everything that changes.

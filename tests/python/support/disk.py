@@ -1,10 +1,20 @@
-"""When the disk itself stood still: a client that waited then did not wait for the service."""
+"""Small disks that a test can fill, and stalls of the real disk, which are not the service's fault."""
 
+import ctypes
 import os
+import subprocess
 import threading
 import time
 
 SLOW = 0.03  # seconds for a few bytes
+CLONE_NEWNS = 0x20000
+
+
+def mount_small_disk(folder, size="4g"):
+    """Mounts a disk that can be filled, which only this process and its children see. Does nothing without root."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:
+        subprocess.run(["mount", "--make-rslave", "/"], check=True)
+        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=0700", "small", folder], check=True)
 
 
 class Disk(threading.Thread):

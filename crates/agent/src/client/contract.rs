@@ -65,6 +65,10 @@ impl Members for Remote {
         self.call(Call::Examine { instance: instance.clone(), ordinal }).await
     }
 
+    async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        self.call(Call::RemoveLeftovers { instance: instance.clone(), ordinal }).await
+    }
+
     async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error> {
         self.call(Call::Log { instance: instance.clone(), ordinal, range }).await
     }

@@ -74,8 +74,8 @@ action! {
 }
 
 action! {
-    /// Defragments the members one at a time, with the leader last. A member does not serve clients while it is being
-    /// defragmented.
+    /// Defragments the members one at a time, with the leader last. A member that has clients is restarted first, which
+    /// moves them to the other members. The task fails if a member's disk has no room for a copy of the live data.
     changes DefragmentEtcdMembers in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,

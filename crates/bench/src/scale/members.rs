@@ -212,6 +212,10 @@ impl cetcd_runtime::Members for Members {
         Err(Error::Io { doing: "read data that is simulated".to_owned(), source: io::ErrorKind::NotFound.into() })
     }
 
+    async fn remove_leftovers(&self, _: &InstanceId, _: u32) -> Result<(), Error> {
+        Ok(())
+    }
+
     async fn log(&self, _: &InstanceId, _: u32, _: LogRange) -> Result<LogPage, Error> {
         Ok(LogPage::default())
     }
@@ -253,6 +257,7 @@ impl cetcd_runtime::Members for Members {
                 shown: None,
                 trusted: None,
                 disk_bytes: 64 << 20,
+                space: None,
                 unlimited: None,
                 last_words: None,
             })

@@ -51,7 +51,9 @@ pub(crate) async fn finish(
         (Ok(Output::Defragmented { ordinal, seconds }), _) => {
             maintenance::note_defragmentation(world, subject, *ordinal, *seconds).await
         }
-        (Err(_), Action::Compact | Action::Defragment { .. }) => maintenance::note_failure(world, subject).await,
+        (Err(error), Action::Compact | Action::Defragment { .. }) => {
+            maintenance::note_failure(world, subject, action, error).await
+        }
         (Ok(Output::Nothing) | Err(_), _) => Ok(()),
     }
 }

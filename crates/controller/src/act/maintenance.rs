@@ -3,7 +3,10 @@
 use std::sync::Arc;
 
 use cetcd_core::{
+    action::Action,
     backup::{Origin, Snapshot, bucket_for_requests},
+    operation::{Operation, OperationKind},
+    reason::{Fact, Reason},
     status::{Defragmenting, Relief, UpgradeSnapshot, UpgradeState},
 };
 use cetcd_etcd::{must_age, operator::AlarmKind};
@@ -105,14 +108,34 @@ fn no_relief(world: &World) -> Relief {
     Relief { revision: 0, at: world.clock.now(), defragmented: Vec::new(), longest: 0, failures: 0 }
 }
 
-/// Records that a try to free space failed: what else is to be done goes on before the next.
-pub(super) async fn note_failure(world: &World, subject: &Subject<'_>) -> Result<()> {
-    if subject.observed.out_of_space.is_empty() && subject.status.value.relief.is_none() {
-        return Ok(());
-    }
+/// Records a failed compaction or defragmentation. Under NOSPACE, the next attempt waits for a backoff. A requested
+/// defragmentation that filled the disk is not repeated.
+pub(super) async fn note_failure(world: &World, subject: &Subject<'_>, action: &Action, error: &Error) -> Result<()> {
     let mut status = subject.status.value.clone();
-    let relief = status.relief.get_or_insert_with(|| no_relief(world));
-    (relief.at, relief.failures) = (world.clock.now(), relief.failures.saturating_add(1));
+    if !subject.observed.out_of_space.is_empty() {
+        let relief = status.relief.get_or_insert_with(|| no_relief(world));
+        (relief.at, relief.failures) = (world.clock.now(), relief.failures.saturating_add(1));
+    }
+    if let Action::Defragment { ordinal } = *action
+        && let Some(operation) = Operation::under_way(&subject.instance.value, &status)
+        && operation.kind == OperationKind::DefragmentMembers
+        && is_disk_full(error)
+    {
+        status.operation = Some(operation.failed(&status, Fact::DiskFilledUp { ordinal }.into()));
+    }
+    if status == subject.status.value { Ok(()) } else { write_status(world, subject, &status).await }
+}
+
+/// etcd passes on the operating system's error as text.
+fn is_disk_full(error: &Error) -> bool {
+    let text = error.to_string();
+    text.contains("no space left on device") || text.contains("disk quota exceeded")
+}
+
+pub(super) async fn fail_operation(world: &World, subject: &Subject<'_>, reason: &Reason) -> Result<()> {
+    let mut status = subject.status.value.clone();
+    let operation = required(Operation::under_way(&subject.instance.value, &status), "the requested operation")?;
+    status.operation = Some(operation.failed(&status, reason.clone()));
     write_status(world, subject, &status).await
 }
 

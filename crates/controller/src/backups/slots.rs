@@ -6,6 +6,7 @@ use std::{
 };
 
 use cetcd_core::InstanceId;
+use futures::{FutureExt, future::BoxFuture};
 use tokio::sync::{OwnedMutexGuard, OwnedSemaphorePermit, Semaphore, watch};
 
 /// Snapshots that are taken at once: each keeps a core and the network busy.
@@ -22,6 +23,8 @@ pub struct Slots {
 #[derive(Default)]
 struct InstanceSlots {
     lock: Arc<tokio::sync::Mutex<()>>,
+    /// Held while a snapshot is read from a member, or a member is defragmented.
+    backend: Arc<tokio::sync::Mutex<()>>,
     /// How often another task had to wait: a restore test ends early then.
     waited: watch::Sender<u64>,
 }
@@ -31,6 +34,9 @@ pub struct Slot {
     _instance: OwnedMutexGuard<()>,
     _permit: Option<OwnedSemaphorePermit>,
 }
+
+/// Excludes other snapshots and defragmentations of an instance until it is dropped.
+pub type BackendGuard = OwnedMutexGuard<()>;
 
 /// Leave to prove a snapshot, until it is dropped.
 pub struct RestoreTestSlot {
@@ -67,6 +73,32 @@ impl Slots {
         Slot { _instance: instance, _permit: Arc::clone(&self.snapshots).acquire_owned().await.ok() }
     }
 
+    /// Like [`snapshot`](Self::snapshot), and also excludes defragmentation. Neither the backend lock nor a place is held
+    /// while waiting for the other, so that one instance does not delay another.
+    pub async fn stream(&self, id: &InstanceId) -> (Slot, BackendGuard) {
+        let instance = self.instance(id).await;
+        loop {
+            let permit = Arc::clone(&self.snapshots).acquire_owned().await.ok();
+            if let Ok(backend) = Arc::clone(&self.own(id).backend).try_lock_owned() {
+                return (Slot { _instance: instance, _permit: permit }, backend);
+            }
+            drop(permit);
+            drop(self.backend(id).await);
+        }
+    }
+
+    /// Waits for the instance's backend lock. Waiters get it in the order of their first poll.
+    pub(crate) fn backend(&self, id: &InstanceId) -> BoxFuture<'static, BackendGuard> {
+        // A future that is polled once per reconciliation must not be held back by the task's budget.
+        tokio::task::unconstrained(Arc::clone(&self.own(id).backend).lock_owned()).boxed()
+    }
+
+    /// Whether a snapshot or a defragmentation of the instance is running.
+    pub(crate) fn is_backend_locked(&self, id: &InstanceId) -> bool {
+        let instances = self.instances.lock().unwrap_or_else(PoisonError::into_inner);
+        instances.get(id).is_some_and(|own| own.backend.try_lock().is_err())
+    }
+
     /// Waits until nothing works on the instance's backups; a restore test gives way. Nothing begins until the answer is dropped.
     pub async fn instance(&self, id: &InstanceId) -> OwnedMutexGuard<()> {
         let own = self.own(id);
@@ -89,7 +121,9 @@ impl Slots {
     fn own(&self, id: &InstanceId) -> Arc<InstanceSlots> {
         let mut instances = self.instances.lock().unwrap_or_else(PoisonError::into_inner);
         // Of instances that nothing waits for nothing is kept.
-        instances.retain(|_, own| Arc::strong_count(own) > 1 || Arc::strong_count(&own.lock) > 1);
+        instances.retain(|_, own| {
+            Arc::strong_count(own) > 1 || [&own.lock, &own.backend].into_iter().any(|lock| Arc::strong_count(lock) > 1)
+        });
         Arc::clone(instances.entry(id.clone()).or_default())
     }
 }

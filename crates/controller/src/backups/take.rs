@@ -31,7 +31,7 @@ pub(crate) async fn take_now(
     snapshot: Record<Snapshot>,
 ) -> Result<Record<Snapshot>> {
     let id = &cluster.instance.value.id;
-    let _slot = world.slots.snapshot(id).await;
+    let _slot = world.slots.stream(id).await;
     let Record { value: mut snapshot, revision } = snapshot;
     snapshot.begin(world.clock.now());
     let begun = Txn::new()

@@ -87,6 +87,7 @@ pub(super) async fn observe(
         presents: presents.unwrap_or_default(),
         health,
         disk_bytes: view.as_ref().map_or(0, |view| view.disk_bytes),
+        space: view.as_ref().and_then(|view| view.space),
         trusts_no_ca: view
             .as_ref()
             .and_then(|view| view.trusted)

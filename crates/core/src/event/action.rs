@@ -89,6 +89,8 @@ pub fn of_action(
         | Action::ApplyObjects
         | Action::TakeUpgradeSnapshot
         | Action::FinishJob { .. }
+        | Action::RemoveLeftovers { .. }
+        | Action::FailOperation { .. }
         | Action::ReservePublicAddress
         | Action::FreePublicAddress
         | Action::CreateBackupPolicy

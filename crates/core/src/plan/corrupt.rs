@@ -55,7 +55,8 @@ pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
         let agree = Fact::AllHoldTheSame { ordinals: agreeing(&observed.hashes, right), revision: right.at };
         return (!untold).then(|| Action::DisarmCorrupt.because(agree));
     };
-    if !may_be_replaced(record, inputs.now) || !membership::others_hold_quorum(inputs, record.ordinal) {
+    let is_spared = membership::others_hold_quorum(inputs, record.ordinal) && inputs.defragmenting().is_none();
+    if !may_be_replaced(record, inputs.now) || !is_spared {
         return None;
     }
     let transfer =

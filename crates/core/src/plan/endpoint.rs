@@ -64,10 +64,10 @@ fn undisturbed(inputs: &Inputs<'_>, backends: Vec<SocketAddr>) -> Vec<SocketAddr
     let stopped = inputs
         .defragmenting()
         .and_then(|ordinal| inputs.status.member(ordinal))
+        .or_else(|| space::next(inputs).map(|(record, _)| record))
         .or_else(|| rolling::next(inputs))
         .map(|record| vec![record])
         .or_else(departing)
-        .or_else(|| space::next(inputs).map(|(record, _)| vec![record]))
         .or_else(|| maintenance::next(inputs).map(|(record, _)| vec![record]))
         .unwrap_or_else(|| {
             inputs.observed.draining.iter().filter_map(|ordinal| inputs.status.member(*ordinal)).collect()

@@ -1,6 +1,6 @@
 //! Recording the results of jobs, and holding back changes while a job works on the members.
 
-use super::{Action, Fact, Inputs, Plan, Step};
+use super::{Action, Fact, Inputs, Plan};
 use crate::job::JobState;
 
 /// Records the result of a finished job.
@@ -16,12 +16,4 @@ pub(super) fn await_maintenance(inputs: &Inputs<'_>) -> Option<Plan> {
         None => inputs.observed.job_like(&Action::Compact).map(|_| Fact::Compacting)?,
     };
     Some(Plan::wait(None, because))
-}
-
-/// Turns the start of a job that is already running into a wait. A rule therefore asks for its job until the result is there.
-pub(super) fn unless_running(inputs: &Inputs<'_>, step: Step) -> Step {
-    match step {
-        Step::Act(action) if inputs.observed.job_like(&action).is_some() => Step::Wait { until: None },
-        step => step,
-    }
 }

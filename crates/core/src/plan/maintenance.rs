@@ -1,6 +1,6 @@
 //! Upkeep while all is well: defragmentation in its window, member by member, and what quarantine need not keep.
 
-use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration};
+use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration, defragment};
 use crate::{clock::is_over, operation::OperationKind, quarantine::outlived};
 
 /// What can be given back has to be at least so many bytes …
@@ -33,19 +33,34 @@ pub(super) fn defragment(inputs: &Inputs<'_>) -> Option<Plan> {
             Fact::MostlyFreePages { ordinals: vec![ordinal] }
         }
     };
-    if let Some((record, _)) = next(inputs) {
-        return Some(Action::Defragment { ordinal: record.ordinal }.because(because(record.ordinal)));
+    let (record, member) = pending(inputs).into_iter().min_by_key(|(_, member)| member.leads())?;
+    let because = because(record.ordinal);
+    if let Some(wait) = defragment::await_snapshot(inputs) {
+        // Routine maintenance must not keep an unrelated task open.
+        let is_idle = inputs.status.observed_generation == inputs.instance.generation;
+        return (is_idle || because == Fact::Requested).then_some(wait);
     }
-    // Only the leader is left. It transfers leadership, since its members wait while it is defragmented.
-    let (record, _) = pending(inputs).into_iter().next()?;
-    let transfer = inputs.successor(record.ordinal, |_| true);
-    Some(transfer.unwrap_or(Action::Defragment { ordinal: record.ordinal }).because(because(record.ordinal)))
+    // If only the leader is left, it transfers leadership first: its followers would wait while it is defragmented.
+    Some(match inputs.successor(record.ordinal, |_| true).filter(|_| member.leads()) {
+        Some(transfer) => transfer.because(because),
+        None => defragment::step(inputs, record, member, because),
+    })
+}
+
+/// Fails a requested defragmentation because a remaining member lacks the disk space for it.
+pub(super) fn refuse(inputs: &Inputs<'_>) -> Option<Plan> {
+    let because = inputs.serving().into_iter().find_map(|(&MemberRecord { ordinal, .. }, member)| {
+        let (needed, free) = defragment::shortage(inputs.observed, member)?;
+        let is_requested = inputs.is_requested(OperationKind::DefragmentMembers, ordinal);
+        is_requested.then_some(Fact::NoRoomToDefragment { ordinal, needed, free })
+    })?;
+    Some(Action::FailOperation { reason: because.clone().into() }.because(because))
 }
 
 /// The member that is defragmented next, once nothing stands in the way: what the endpoint has to drain. None while
 /// only the leader is left.
 pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberRecord, &'a ObservedMember)> {
-    pending(inputs).into_iter().find(|(_, member)| !member.leads())
+    pending(inputs).into_iter().find(|(_, member)| !member.leads() && !inputs.observed.snapshot_running)
 }
 
 fn pending<'a>(inputs: &Inputs<'a>) -> Vec<(&'a MemberRecord, &'a ObservedMember)> {
@@ -56,7 +71,9 @@ fn pending<'a>(inputs: &Inputs<'a>) -> Vec<(&'a MemberRecord, &'a ObservedMember
     }
     let is_time = inputs.in_window() && !settles && inputs.observed.out_of_space.is_empty();
     let is_requested = |record: &MemberRecord| inputs.is_requested(OperationKind::DefragmentMembers, record.ordinal);
-    serving.into_iter().filter(|(record, member)| is_requested(record) || (is_time && is_worthwhile(member))).collect()
+    let due = serving.into_iter().filter(|(record, member)| is_requested(record) || (is_time && is_worthwhile(member)));
+    // Members with enough space go first. On a shared disk, they may free enough for the others.
+    due.filter(|(_, member)| defragment::shortage(inputs.observed, member).is_none()).collect()
 }
 
 /// Whether a defragmentation gives enough back for what it costs: the member serves no client for 2 to 20 s a GB.

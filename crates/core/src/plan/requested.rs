@@ -26,7 +26,8 @@ pub(super) fn operate(inputs: &Inputs<'_>) -> Option<Plan> {
         OperationKind::MoveLeader if !has_begun => move_leader(inputs, operation),
         OperationKind::DefragmentMembers => {
             let is_left = inputs.status.members.iter().any(|record| operation.awaits(inputs.status, record.ordinal));
-            is_left.then(|| maintenance::defragment(inputs).unwrap_or_else(|| Plan::wait(None, Fact::NoneCanBeSpared)))
+            let step = || maintenance::defragment(inputs).or_else(|| maintenance::refuse(inputs));
+            is_left.then(|| step().unwrap_or_else(|| Plan::wait(None, Fact::NoneCanBeSpared)))
         }
         // Restarts are a roll.
         _ => None,

@@ -3,8 +3,9 @@
 use Scope::{Any, Hosted};
 
 use super::{
-    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, endpoint, internet, jobs, maintenance,
-    membership, nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space, unresponsive,
+    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, internet, jobs,
+    maintenance, membership, nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space,
+    unresponsive,
 };
 use crate::instance::Hosting;
 
@@ -280,6 +281,13 @@ pub const RULES: &[Rule] = &[
         "Providing the certificates or etcd binaries that a member needs to start.",
         "准备启动成员所缺的证书或程序。",
         restart::prepare,
+    ),
+    rule(
+        "remove-leftovers",
+        Hosted,
+        "Removing the temporary files of a failed defragmentation.",
+        "删除碎片整理失败后留下的临时文件。",
+        defragment::remove_leftovers,
     ),
     rule(
         "await-maintenance",

@@ -1,6 +1,9 @@
 //! NOSPACE: compact, defragment member by member, and disarm once there is space again.
 
-use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, SignedDuration, Timestamp, endpoint, jobs};
+use super::{
+    Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, SignedDuration, Timestamp, defragment, endpoint,
+    jobs,
+};
 use crate::{clock::is_over, status::Relief};
 
 /// The least time between two compactions, while an owner deletes keys one after the other; and after a try that failed,
@@ -13,6 +16,9 @@ const MOST_DOUBLINGS: u32 = 7;
 /// A member that is being defragmented does not answer, nor does it take its owner's deletions: it is left in peace for
 /// so many times as long.
 const REST: i32 = 4;
+
+/// How long the next defragmentation waits for a member that is starting, such as one whose clients were just moved.
+const STARTING: SignedDuration = SignedDuration::from_secs(30);
 
 /// The alarm goes only when every backend is below this part of its quota, in percent.
 const GOOD_PERCENT: u64 = 90;
@@ -46,7 +52,9 @@ pub(super) fn relieve(inputs: &Inputs<'_>) -> Option<Plan> {
         return Some(Action::DisarmSpace.because(Fact::SpaceIsBack));
     }
     let has_moved = inputs.observed.revision.is_some_and(|revision| revision > relief.revision);
-    let is_used = relief.revision == 0 || !relief.defragmented.is_empty();
+    // Without disk space for a copy of the live data, only another compaction can make that copy smaller.
+    let is_stuck = full.iter().all(|(_, member)| defragment::shortage(inputs.observed, member).is_some());
+    let is_used = relief.revision == 0 || !relief.defragmented.is_empty() || is_stuck;
     let rest = SignedDuration::from_secs(relief.longest.into()).saturating_mul(REST);
     if has_moved && is_used && is_over(relief.at, rest.max(PAUSE), inputs.now) {
         return Some(Action::Compact.because(full_members()));
@@ -58,23 +66,36 @@ pub(super) fn relieve(inputs: &Inputs<'_>) -> Option<Plan> {
         return Some(transfer.because(full_members()));
     }
     // It answers no client meanwhile, and its owner is about to read and to delete.
-    endpoint::serve(inputs).or_else(|| Some(Action::Defragment { ordinal: record.ordinal }.because(full_members())))
+    endpoint::serve(inputs).or_else(|| Some(defragment::step(inputs, record, member, full_members())))
 }
 
-/// The full member that is defragmented next; the leader last. None once a defragmented one holds as much as would fill
-/// that member too: they hold the same keys.
+/// The member that can be defragmented now.
 pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberRecord, &'a ObservedMember)> {
+    let is_starting = |(record, member): (&MemberRecord, &ObservedMember)| {
+        let is_silent = member.process == Process::Running && member.data.is_present() && member.serving().is_none();
+        is_silent && record.unresponsive_since.is_none_or(|since| !is_over(since, STARTING, inputs.now))
+    };
+    candidate(inputs).filter(|_| !inputs.observed.snapshot_running && !inputs.observed_members().any(is_starting))
+}
+
+/// The next full member that has the disk space for a defragmentation; the leader last. None once a defragmented one holds
+/// as much as would fill that member too: they hold the same keys.
+fn candidate<'a>(inputs: &Inputs<'a>) -> Option<(&'a MemberRecord, &'a ObservedMember)> {
     let is_possible = !inputs.observed.out_of_space.is_empty() && inputs.can_spare_one();
     let relief = inputs.status.relief.as_ref().filter(|relief| is_possible && !is_paused(relief, inputs.now))?;
     let (done, pending): (Vec<_>, Vec<_>) =
         inputs.serving().into_iter().partition(|(record, _)| relief.defragmented.contains(&record.ordinal));
     let full = pending.into_iter().filter(|(record, member)| is_full(record, member));
-    let (record, member) = full.min_by_key(|(_, member)| member.leads())?;
+    let possible = full.filter(|(_, member)| defragment::shortage(inputs.observed, member).is_none());
+    let (record, member) = possible.min_by_key(|(_, member)| member.leads())?;
     done.iter().all(|(_, done)| !is_full(record, done)).then_some((record, member))
 }
 
-/// Waits for the next try, once nothing else is to be done.
+/// Waits for a snapshot to finish or for the next try, once nothing else is to be done.
 pub(super) fn unresolved(inputs: &Inputs<'_>) -> Option<Plan> {
+    if let Some(wait) = candidate(inputs).and_then(|_| defragment::await_snapshot(inputs)) {
+        return Some(wait);
+    }
     let relief = inputs.status.relief.as_ref().filter(|relief| is_paused(relief, inputs.now))?;
     let until = relief.at.saturating_add(pause(relief)).ok();
     Some(Plan::wait(until, Fact::SpaceNotFreed))

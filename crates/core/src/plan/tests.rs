@@ -8,10 +8,12 @@
 
 mod cancel;
 mod cluster;
+mod defragment;
 mod doubt;
 mod guarded;
 mod healing;
 mod internet;
+mod jobs;
 mod last;
 mod lease;
 mod leaving;

@@ -45,6 +45,9 @@ fn well() -> (Instance, Status, Observed) {
     status.cluster_id = Some(CLUSTER);
     status.observed_generation = 1;
     let observed = Observed {
+        jobs: Vec::new(),
+        missing_versions: Vec::new(),
+        snapshot_running: false,
         drift: None,
         draining: Vec::new(),
         unobserved: None,

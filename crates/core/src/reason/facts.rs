@@ -223,6 +223,21 @@ facts! {
     Defragmenting { ordinal: u32 }
         "member {ordinal} is being defragmented and serves no requests until that finishes"
         / "成员 {ordinal} 正在整理碎片，完成前不处理请求",
+    ClientsWouldStall { ordinal: u32 }
+        "member {ordinal} is about to be defragmented, and a restart moves its clients to the other members"
+        / "成员 {ordinal} 即将整理碎片，先通过重启将其客户端转移到其他成员",
+    SnapshotIsRunning "defragmentation is waiting for a snapshot to finish" / "正在创建快照，完成后再整理碎片",
+    DefragmentationLeftovers { ordinal: u32 }
+        "a failed defragmentation left temporary files on member {ordinal}" / "碎片整理失败，在成员 {ordinal} 上留下了临时文件",
+    NoRoomToDefragment { ordinal: u32, needed: u64 as Bytes, free: u64 as Bytes }
+        "member {ordinal} does not have enough disk space for defragmentation: {needed} is needed and {free} is free. Free up space on its disk, then try again"
+        / "成员 {ordinal} 的磁盘空间不足，无法整理碎片：需要 {needed}，剩余 {free}。请释放磁盘空间后重试",
+    DefragmentationNeedsRoom { ordinals: Vec<u32> }
+        "there is not enough disk space to defragment {ordinals}. Free up disk space or delete keys"
+        / "成员 {ordinals} 的磁盘空间不足，无法整理碎片。请释放磁盘空间或删除部分键",
+    DiskFilledUp { ordinal: u32 }
+        "member {ordinal} ran out of disk space during defragmentation. Its data is intact. Free up space on its disk, then try again"
+        / "成员 {ordinal} 在整理碎片时耗尽了磁盘空间，数据未受影响。请释放磁盘空间后重试",
     Compacting "the key history is being compacted" / "正在压缩历史版本",
     JobFinished "a background job has finished" / "后台作业已结束",
     MostlyFreePages { ordinals: Vec<u32> }

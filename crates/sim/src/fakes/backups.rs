@@ -59,6 +59,7 @@ fn key(snapshot: &Snapshot) -> (InstanceId, String) {
 #[async_trait]
 impl Backups for SimBackups {
     async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Taken, BackupError> {
+        self.0.slow_call(crate::jobs::Slow::Snapshot).await;
         let apply = |state: &mut State| {
             let location = state.configured()?;
             let stored = state.host.stored.get(&key(snapshot)).filter(|stored| stored.at == Some(location));

@@ -17,6 +17,7 @@ use crate::{
     cluster::Refusal,
     fakes::trusts,
     host::{Data, Member},
+    jobs::Slow,
     sim::State,
 };
 
@@ -392,6 +393,7 @@ impl EtcdOperator for SimEtcd {
     }
 
     async fn compact(&self, through: &[Target], revision: i64) -> Result<()> {
+        self.0.slow_call(Slow::Compaction).await;
         self.ask("compact", through, |state, target| {
             let written = state.host.clusters[&target.instance].acknowledged.cast_signed();
             if revision > written { Err(Error::FutureRevision { revision }) } else { Ok(()) }
@@ -405,13 +407,24 @@ impl EtcdOperator for SimEtcd {
             let id = &target.instance;
             let (up, voters) = (state.host.up_voters(id, state.now).len(), state.host.clusters[id].voters());
             let lacks = voters > 1 && up <= quorum(voters);
-            state.host.own_disruption(id, lacks, "a defragmentation takes the quorum");
+            // The reconciler may have observed again since it started the job. A fault after the decision is not its doing.
+            let was_known = state.host.faulted.get(id) < state.host.slow.decided.get(id);
+            state.host.own_disruption(id, lacks && was_known, "a defragmentation takes the quorum");
             if let Some(member) = state.host.members.get_mut(&(id.clone(), ordinal)) {
                 member.full = false;
+                if member.disk_full {
+                    state.host.violations.push(format!("{} is defragmented on a full disk", id.member_name(ordinal)));
+                }
+                // It is frozen until the call returns, whether or not anybody still waits for that.
+                if state.host.slow.hanging == Some(Slow::Defragmentation) {
+                    member.slow_until = i64::MAX;
+                }
             }
             Ok(())
         })
-        .await
+        .await?;
+        self.0.slow_call(Slow::Defragmentation).await;
+        Ok(())
     }
 
     async fn hash_kv(&self, target: &Target, revision: i64) -> Result<KvHash> {

@@ -8,7 +8,7 @@ use cetcd_core::{
     backup::{RestoreFindings, RestoreTest},
     member::{LogPage, LogRange, MemberCertificates, MemberSpec, Start},
     membership::founder_id,
-    observed::{MemberData, Peer, Process},
+    observed::{DataSpace, MemberData, Peer, Process},
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
     quorum::quorum,
@@ -25,6 +25,7 @@ use crate::{
     fakes::{shown, time_of, trusts},
     gate::Weather,
     host::{Data, Making, Member, Run, cluster_id},
+    jobs::Slow,
     sim::State,
 };
 
@@ -153,6 +154,15 @@ impl Members for SimMembers {
         self.0.effect(format!("files in the data of {name}"), apply, |_| absent()).await
     }
 
+    async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        let what = format!("remove the leftovers of {}", instance.member_name(ordinal));
+        let apply = |state: &mut State| {
+            state.host.members.entry((instance.clone(), ordinal)).and_modify(|member| member.has_leftovers = false);
+            Ok(())
+        };
+        self.0.effect(what.clone(), apply, |_| refused(what)).await
+    }
+
     async fn log(&self, _: &InstanceId, _: u32, _: LogRange) -> Result<LogPage, Error> {
         Ok(LogPage::default())
     }
@@ -267,6 +277,7 @@ impl Software for SimMembers {
         if self.0.state().host.installed.contains(version) {
             return Ok(());
         }
+        self.0.slow_call(Slow::Download).await;
         let broken = || Error::Software { reason: format!("etcd {version} was cut off"), retryable: true };
         let apply = |state: &mut State| {
             if state.flaw == Flaw::NoVersions {
@@ -462,6 +473,10 @@ impl State {
             shown: member.files.as_ref().and_then(shown),
             trusted: None,
             disk_bytes: 0,
+            space: Some(DataSpace {
+                free_bytes: if member.disk_full { 0 } else { u64::MAX },
+                has_leftovers: member.has_leftovers,
+            }),
             unlimited: None,
             last_words: (member.rotten && matches!(member.process, Run::Exited { quick_exits: 2.., .. }))
                 .then(|| "found data inconsistency with peers".to_owned()),

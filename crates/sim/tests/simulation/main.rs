@@ -5,6 +5,7 @@ mod by_hand;
 mod cancelled_password;
 mod clocks;
 mod executor_kit;
+mod jobs;
 mod one_broken_member;
 mod releases;
 mod replicas;

@@ -17,7 +17,7 @@ fn decision((instance, status, observed): &(Instance, Status, Observed)) -> Deci
 
 /// The rule that waits, and why.
 fn waits(world: &(Instance, Status, Observed)) -> (&'static str, String) {
-    let Decision { rule, because, step } = decision(world);
+    let Decision { rule, because, step, .. } = decision(world);
     assert!(matches!(step, Step::Wait { .. }), "{step:?}");
     (rule.unwrap().name, because.english())
 }

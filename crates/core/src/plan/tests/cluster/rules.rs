@@ -109,7 +109,9 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         }
         Action::MoveClients { ordinal } => {
             must(everyone_well() && !leads(ordinal), "the leader hands over, and nobody is away")?;
-            must(state.wanted == 1 && voters <= 3 && !state.is_kept(*ordinal), "only who can say no goodbye later")?;
+            let leaves_last = state.wanted == 1 && voters <= 3 && !state.is_kept(*ordinal);
+            let is_defragmented = state.alarm && state.full & (1 << ordinal) != 0 && serving > quorum(voters);
+            must(leaves_last || is_defragmented, "only a member that would stall or drop its clients")?;
             must(state.draining & !state.backends & (1 << ordinal) != 0, "only who has clients, and gets no new ones")?;
             must(can_start(ordinal), "a start takes binaries and certificates")
         }
@@ -182,8 +184,12 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         Action::Defragment { ordinal } => {
             must(state.alarm && state.compacted && state.full & (1 << ordinal) != 0, "only the full is defragmented")?;
             must(voters == 1 || serving > quorum(voters), "who is defragmented serves nobody")?;
+            let has_clients = (state.backends | state.draining) & (1 << ordinal) != 0;
+            must(!has_clients || serving == 1 || !everyone_well(), "clients are moved first")?;
             must(!leads(ordinal) || serving == 1, "the leader hands over before")
         }
+        Action::RemoveLeftovers { .. } | Action::FailOperation { .. } => Err("no disk is full"),
+        Action::FinishJob { .. } => Err("no job has finished"),
         Action::DisarmSpace => must(
             state.alarm && state.compacted && everyone_votes() && state.full & state.mask(Kind::listed) == 0,
             "an alarm is taken back once there is space",

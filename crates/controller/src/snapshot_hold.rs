@@ -1,0 +1,101 @@
+//! Keeps new snapshots from starting just before a defragmentation, so that frequent snapshots cannot starve it.
+
+use std::pin::Pin;
+
+use cetcd_core::{InstanceId, clock::is_over};
+use futures::{
+    FutureExt,
+    future::{BoxFuture, MaybeDone, maybe_done},
+};
+use jiff::{SignedDuration, Timestamp};
+
+use crate::backups::{BackendGuard, Slots};
+
+/// The longest that snapshots wait for a defragmentation that has not started.
+const LONGEST: SignedDuration = SignedDuration::from_secs(60);
+
+/// A place in the queue for an instance's backend lock. The reconciler polls it and never waits for it.
+#[derive(Default)]
+pub(crate) struct SnapshotHold(Option<Place>);
+
+struct Place {
+    lock: MaybeDone<BoxFuture<'static, BackendGuard>>,
+    since: Timestamp,
+}
+
+impl Place {
+    /// Polls the lock. The first poll joins the queue.
+    fn is_granted(&mut self) -> bool {
+        (&mut self.lock).now_or_never().is_some()
+    }
+}
+
+impl SnapshotHold {
+    /// Whether somebody else has the instance's backend lock.
+    pub fn is_blocked(&mut self, slots: &Slots, id: &InstanceId) -> bool {
+        self.0.as_mut().map_or_else(|| slots.is_backend_locked(id), |place| !place.is_granted())
+    }
+
+    /// Joins the queue, unless it has a place. The time limit starts when the lock is granted.
+    pub fn request(&mut self, slots: &Slots, id: &InstanceId, now: Timestamp) {
+        let place = self.0.get_or_insert_with(|| Place { lock: maybe_done(slots.backend(id)), since: now });
+        if !place.is_granted() {
+            place.since = now;
+        }
+    }
+
+    /// Lets snapshots continue if they have waited long enough.
+    pub fn expire(&mut self, now: Timestamp) {
+        self.0.take_if(|place| is_over(place.since, LONGEST, now));
+    }
+
+    /// Lets snapshots continue.
+    pub fn release(&mut self) {
+        self.0 = None;
+    }
+
+    /// Returns the lock for a defragmentation that starts now, or `None` if a snapshot has it.
+    pub fn take(&mut self, slots: &Slots, id: &InstanceId, now: Timestamp) -> Option<BackendGuard> {
+        self.request(slots, id, now);
+        let guard = Pin::new(&mut self.0.as_mut()?.lock).take_output()?;
+        self.release();
+        Some(guard)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn id() -> InstanceId {
+        InstanceId::parse("etcd-abcd1234").expect("well formed")
+    }
+
+    #[test]
+    fn waiting_defragmentation_runs_before_the_next_snapshot() {
+        let (slots, id, now) = (Slots::default(), id(), Timestamp::UNIX_EPOCH);
+        let mut hold = SnapshotHold::default();
+        let first = slots.stream(&id).now_or_never().expect("nothing is running");
+        assert!(hold.is_blocked(&slots, &id) && hold.take(&slots, &id, now).is_none());
+        drop(first);
+        let mut second = slots.stream(&id).boxed();
+        assert!((&mut second).now_or_never().is_none());
+        assert!(!hold.is_blocked(&slots, &id));
+        let defragmentation = hold.take(&slots, &id, now).expect("it was first in the queue");
+        assert!((&mut second).now_or_never().is_none());
+        drop(defragmentation);
+        assert!(second.now_or_never().is_some());
+    }
+
+    #[test]
+    fn unused_hold_expires() {
+        let (slots, id, now) = (Slots::default(), id(), Timestamp::UNIX_EPOCH);
+        let mut hold = SnapshotHold::default();
+        hold.request(&slots, &id, now);
+        hold.request(&slots, &id, now + LONGEST / 2);
+        hold.expire(now + LONGEST / 2);
+        assert!(slots.is_backend_locked(&id));
+        hold.expire(now + LONGEST);
+        assert!(!slots.is_backend_locked(&id));
+    }
+}

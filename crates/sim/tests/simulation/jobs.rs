@@ -1,0 +1,25 @@
+//! Long actions that hang, and full disks.
+
+use cetcd_sim::{
+    Flaw,
+    jobs::{self, Counts},
+};
+
+#[test]
+fn repairs_continue_while_long_actions_hang() {
+    let mut counts = Counts::default();
+    for seed in 0..48 {
+        jobs::run(seed, Flaw::None, &mut counts).unwrap();
+    }
+    assert_eq!((counts.restarts, counts.full_disks), (36, 12));
+    assert!(counts.crashes > 0);
+}
+
+#[test]
+fn awaiting_jobs_inline_is_caught() {
+    // These seeds hang a download, the snapshot before an upgrade and a compaction. Those jobs start again after a crash.
+    for kind in 0..3 {
+        let run = |round: u64| jobs::run(8 * round + kind, Flaw::AwaitsJobs, &mut Counts::default()).unwrap_err();
+        assert!((0..8).map(run).any(|violation| violation.contains("the dead member is restarted")));
+    }
+}
