@@ -1,9 +1,9 @@
 //! One gigabyte of data backed up, restored, and written to meanwhile, against etcd's own tools used by hand.
 
-mod data;
+pub mod data;
 mod restore;
 mod take;
-mod tools;
+pub mod tools;
 mod writers;
 
 use std::path::{Path, PathBuf};

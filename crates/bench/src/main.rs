@@ -8,6 +8,7 @@ mod backup;
 mod bare;
 mod by_hand;
 mod create;
+mod defrag;
 mod endpoint;
 mod etcd;
 mod figures;
@@ -100,6 +101,7 @@ enum Part {
     Haproxy,
     Memory,
     Backup,
+    Defrag,
 }
 
 impl Part {
@@ -111,6 +113,7 @@ impl Part {
             Self::Haproxy => "haproxy",
             Self::Memory => "memory",
             Self::Backup => "backup",
+            Self::Defrag => "defrag",
         }
     }
 
@@ -122,6 +125,7 @@ impl Part {
             Self::Haproxy => haproxy::measure(bench).await,
             Self::Memory => memory::measure(bench).await,
             Self::Backup => backup::measure(bench).await,
+            Self::Defrag => defrag::measure(bench).await,
         }
     }
 }

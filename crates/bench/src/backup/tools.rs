@@ -49,6 +49,14 @@ impl Tools {
         run(command, &files.dir).await
     }
 
+    /// `etcdctl defrag --cluster`; returns how many seconds it took.
+    pub async fn defragment(&self, member: SocketAddr, files: &Files) -> Result<f64> {
+        let mut command = Command::new(&self.etcdctl);
+        command.arg(format!("--endpoints=https://{member}")).args(files.flags());
+        command.args(["--command-timeout=10m", "defrag", "--cluster"]);
+        run(command, &files.dir).await
+    }
+
     /// `etcdutl snapshot restore` with these further flags, which has its own check of the file's hash.
     pub async fn restore(&self, snapshot: &Path, flags: &[String], dir: &Path) -> Result<f64> {
         let mut command = Command::new(&self.restore);

@@ -1,0 +1,127 @@
+//! How long connected clients stall while three members are defragmented, against `etcdctl defrag --cluster`.
+
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result, bail};
+use serde_json::json;
+use tokio::task::JoinSet;
+use tokio_util::sync::CancellationToken;
+
+use crate::{
+    Bench,
+    backup::{
+        data,
+        tools::{Files, Tools},
+    },
+    etcd::client,
+    figures::{median, number, spread_seconds},
+    instance::{Instance, until_every},
+    report::{Row, Section, Target},
+    server::Server,
+};
+
+const CLIENTS: usize = 24;
+/// The pause between two puts of one client.
+const PAUSE: Duration = Duration::from_millis(20);
+
+/// What the clients saw in one round.
+#[derive(Default)]
+struct Round {
+    /// The longest time that a client went without an acknowledged put, apart from its own pause.
+    longest_stall: Duration,
+    failed_puts: u64,
+}
+
+/// Fills a cluster, then defragments it in both ways in turn.
+pub async fn measure(bench: &mut Bench) -> Result<Section> {
+    let home = bench.home("defrag")?;
+    let server = Server::start(&bench.cetcd, &home).await?;
+    let version = bench.version(&server).await?;
+    let instance = Instance::create(&server, "bench", 3, &version).await?;
+    // A snapshot would delay one side and prolong the stall of the other.
+    let policy = json!({ "InstanceId": instance.id, "SnapshotPolicyName": "default-backup-policy" });
+    server.api.call("DeleteEtcdSnapshotPolicy", &policy).await?;
+    let (bytes, rounds) = if bench.quick { (50_000_000, 1) } else { (1_000_000_000, 3) };
+    data::fill(&instance, bytes).await?;
+    let tools = Tools::of_members(&instance.members(&server))?;
+    let files = Files::write(&home.join("by-hand"), &instance.credentials)?;
+    let member = *instance.addresses(&server)?.first().context("the instance has no members")?;
+
+    let (mut ours, mut by_hand) = (Vec::new(), Vec::new());
+    for round in 1..=rounds {
+        ours.push(while_writing(&instance, defragment(&server, &instance.id)).await?);
+        by_hand.push(while_writing(&instance, tools.defragment(member, &files)).await?);
+        bench.say(&format!("defrag, round {round} of {rounds}"));
+    }
+    instance.delete(&server).await?;
+    server.stop().await?;
+
+    let stalls = |rounds: &[Round]| rounds.iter().map(|round| round.longest_stall.as_secs_f64()).collect::<Vec<_>>();
+    let failed = |rounds: &[Round]| rounds.iter().map(|round| round.failed_puts).sum::<u64>();
+    let what =
+        format!("longest stall of {CLIENTS} clients while 3 members with {} MB are defragmented", bytes / 1_000_000);
+    let mut section = Section::new("defrag");
+    section.rows.push(
+        Row::new(format!("{what}, median of {rounds}"), spread_seconds(&stalls(&ours)))
+            .against(format!("etcdctl defrag --cluster {}", spread_seconds(&stalls(&by_hand))))
+            .ratio_to_hold(median(&stalls(&ours)) / median(&stalls(&by_hand)), Target::AtMost(0.1)),
+    );
+    section.rows.push(
+        Row::new("failed puts in all rounds", failed(&ours).to_string())
+            .against(format!("etcdctl defrag --cluster {}", failed(&by_hand)))
+            .figure_to_hold(number(failed(&ours)), "puts", Target::AtMost(0.0)),
+    );
+    section.sample("defrag_stall_seconds", &stalls(&ours));
+    section.sample("by_hand_defrag_stall_seconds", &stalls(&by_hand));
+    Ok(section)
+}
+
+/// Requests a defragmentation and waits for its task.
+async fn defragment(server: &Server, id: &str) -> Result<()> {
+    server.api.call("DefragmentEtcdMembers", &json!({ "InstanceId": id })).await?;
+    let filter = json!({ "Filters": [{ "Name": "resourceId", "Values": [id] }] });
+    until_every(Duration::from_millis(250), "the defragmentation", async || {
+        let answer = server.api.call("DescribeEtcdTasks", &filter).await?;
+        let newest = &answer["Tasks"][0];
+        match newest["LifeState"].as_str() {
+            Some("done") => Ok(Some(())),
+            Some("process") => Ok(None),
+            _ => bail!("the defragmentation failed: {newest}"),
+        }
+    })
+    .await
+}
+
+/// Connects the clients through the endpoint, then runs `work` while they write.
+async fn while_writing<T>(instance: &Instance, work: impl Future<Output = Result<T>>) -> Result<Round> {
+    let stop = CancellationToken::new();
+    let mut writers = JoinSet::new();
+    for number in 0..CLIENTS {
+        let (mut client, key) = (client(instance.endpoint, &instance.credentials).await?, format!("defrag/{number}"));
+        client.put(key.as_str(), "connected", None).await?;
+        writers.spawn(write(client, key, stop.clone()));
+    }
+    work.await?;
+    stop.cancel();
+    let mut all = Round::default();
+    while let Some(round) = writers.join_next().await {
+        let round = round?;
+        all.longest_stall = all.longest_stall.max(round.longest_stall);
+        all.failed_puts += round.failed_puts;
+    }
+    Ok(all)
+}
+
+async fn write(mut client: etcd_client::Client, key: String, stop: CancellationToken) -> Round {
+    let (mut round, mut waiting_since) = (Round::default(), Instant::now());
+    while !stop.is_cancelled() {
+        let is_acknowledged = client.put(key.as_str(), [b'v'; 256], None).await.is_ok();
+        round.longest_stall = round.longest_stall.max(waiting_since.elapsed());
+        round.failed_puts += u64::from(!is_acknowledged);
+        tokio::time::sleep(PAUSE).await;
+        if is_acknowledged {
+            waiting_since = Instant::now();
+        }
+    }
+    round
+}
