@@ -1,5 +1,6 @@
 //! What the controller recorded of an instance. The API only reads it.
 
+mod defragmenting;
 mod halt;
 mod restore;
 mod times;
@@ -7,6 +8,7 @@ mod upgrade;
 
 use std::net::SocketAddr;
 
+pub use defragmenting::Defragmenting;
 pub use halt::{Halt, Lack};
 pub use restore::{RestoreState, Restored, Restoring};
 pub use upgrade::{FailedUpgrade, UpgradeSnapshot, UpgradeState};
@@ -87,6 +89,9 @@ pub struct Status {
     /// When a member was last defragmented; written before it is.
     #[serde(default)]
     pub defragmented_at: Option<Timestamp>,
+    /// The defragmentation that may be running. It is recorded because etcd continues it when its job is lost.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub defragmenting: Option<Defragmenting>,
     /// Whether the cluster has a quorum, and what is being done where it has none.
     #[serde(flatten)]
     pub quorum: QuorumState,

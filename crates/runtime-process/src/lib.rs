@@ -35,6 +35,7 @@ mod members;
 mod quarantine;
 mod record;
 mod replace;
+mod space;
 mod spawn;
 mod supervised;
 mod workloads;

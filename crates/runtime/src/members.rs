@@ -9,7 +9,7 @@ use cetcd_core::{
     disk::Disk,
     liveness::Liveness,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
-    observed::{MemberData, Process},
+    observed::{DataSpace, MemberData, Process},
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
 };
@@ -56,6 +56,10 @@ pub trait Members: Send + Sync + 'static {
 
     /// Reads what the member's data says of it, without its process: for one that does not answer.
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error>;
+
+    /// Removes the temporary files that a failed defragmentation left beside the member's database. A file that etcd is
+    /// still writing is kept.
+    async fn remove_leftovers(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error>;
 
     /// Reads what the member's process wrote, whether it runs or not. One that never ran has no lines.
     async fn log(&self, instance: &InstanceId, ordinal: u32, range: LogRange) -> Result<LogPage, Error>;
@@ -177,6 +181,9 @@ pub struct MemberView {
     pub trusted: Option<Validity>,
     /// Bytes that its data directory takes on disk, as last measured.
     pub disk_bytes: u64,
+    /// The space beside its database. An agent of an earlier release does not report it.
+    #[serde(default)]
+    pub space: Option<DataSpace>,
     /// Why its CPU and memory limits are not in force, where they were asked for and are not.
     pub unlimited: Option<String>,
     /// The output of its last run without stack traces, if its process has exited. Long output is cut in the middle.
@@ -204,6 +211,7 @@ impl MemberView {
             shown: None,
             trusted: None,
             disk_bytes: 0,
+            space: None,
             unlimited: None,
             last_words: None,
             damage: None,

@@ -20,7 +20,7 @@ use cetcd_agent::Remote;
 use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
 use cetcd_cluster::{ClusterClient, Clusters};
 use cetcd_controller::{
-    CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, World,
+    CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, TokioSpawner, World,
     backups::{BackupMetrics, Backups, Slots, StorageProbe, StoredBackups},
     prometheus::PrometheusWorld,
 };
@@ -335,6 +335,7 @@ async fn world(
         clock: Arc::clone(&base.clock),
         entropy: Arc::clone(&base.entropy) as _,
         backups,
+        spawner: Arc::new(TokioSpawner::default()),
         slots: Arc::new(Slots::default()),
         refreshes: Refreshes::new(settings.upgrade.concurrency.get().into()),
         backup_metrics,

@@ -31,6 +31,7 @@ mod fakes;
 mod fault;
 mod gate;
 mod host;
+pub mod jobs;
 mod lies;
 mod misfortune;
 mod nodes;
@@ -44,6 +45,7 @@ mod settled;
 mod sim;
 mod snapshot;
 pub mod storage;
+mod tasks;
 mod trace;
 pub mod upkeep;
 

@@ -24,6 +24,7 @@ use crate::{
     gate::{Fate, Gate},
     host::Host,
     lies::Lies,
+    tasks::Spawner,
     trace::Trace,
 };
 
@@ -67,6 +68,8 @@ pub enum Flaw {
     AbsenceIsDamage,
     /// Snapshots are assumed to be where their records say.
     TrustsSnapshotRecords,
+    /// A reconciler waits for its jobs, as if they were ordinary actions.
+    AwaitsJobs,
 }
 
 /// Everything that changes.
@@ -166,6 +169,7 @@ impl Sim {
             clock: Arc::new(fakes::SimClock(self.clone())),
             entropy: Arc::new(fakes::SimEntropy(self.clone())),
             backups: Arc::new(fakes::SimBackups(self.clone())),
+            spawner: Arc::new(Spawner::default()),
             slots: Arc::new(Slots::default()),
             refreshes: Refreshes::new(1),
             backup_metrics: BackupMetrics::default(),

@@ -88,6 +88,9 @@ pub fn of_action(
         | Action::AbandonMember { .. }
         | Action::ApplyObjects
         | Action::TakeUpgradeSnapshot
+        | Action::FinishJob { .. }
+        | Action::RemoveLeftovers { .. }
+        | Action::FailOperation { .. }
         | Action::ReservePublicAddress
         | Action::FreePublicAddress
         | Action::CreateBackupPolicy

@@ -8,11 +8,13 @@
 
 mod cancel;
 mod cluster;
+mod defragment;
 mod doubt;
 mod guarded;
 mod halt;
 mod healing;
 mod internet;
+mod jobs;
 mod last;
 mod lease;
 mod leaving;
