@@ -1,9 +1,9 @@
 //! The jobs of one instance. They exist only in memory, and dropping them aborts them. See `docs/design/jobs.md`.
 
-use std::{collections::BTreeMap, sync::Arc};
+use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
 use cetcd_core::{
-    Instance, Status,
+    Backoff, Instance, Status,
     action::Action,
     clock::is_over,
     job::{Job, JobState, Purpose},
@@ -13,7 +13,7 @@ use cetcd_core::{
 };
 use cetcd_store::records::{InstanceCertificates, Record};
 use futures::{FutureExt, future::RemoteHandle};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
 use tracing::Instrument;
 
 use crate::{
@@ -27,9 +27,8 @@ use crate::{
     snapshot_hold::SnapshotHold,
 };
 
-/// The backoff after a job's first failure. It doubles with each further failure.
-const FIRST_BACKOFF: SignedDuration = SignedDuration::from_millis(20);
-const LONGEST_BACKOFF: SignedDuration = SignedDuration::from_secs(2);
+/// The pause before a failed job is started again.
+const RETRY: Backoff = Backoff::new(Duration::from_millis(20), Duration::from_secs(2));
 
 /// An action with the decision that led to it.
 #[derive(Clone)]
@@ -116,10 +115,9 @@ impl Jobs {
 
     /// Whether a job of this kind failed too recently to be started again.
     pub fn is_backing_off(&self, action: &Action, now: Timestamp) -> bool {
-        self.failures.get(action.name()).is_some_and(|failures| {
-            let backoff = FIRST_BACKOFF.saturating_mul(1 << failures.times.saturating_sub(1).min(10));
-            !is_over(failures.last, backoff.min(LONGEST_BACKOFF), now)
-        })
+        self.failures
+            .get(action.name())
+            .is_some_and(|failures| !is_over(failures.last, RETRY.signed_pause(failures.times.saturating_sub(1)), now))
     }
 
     /// Whether a running job repeats one that failed.
