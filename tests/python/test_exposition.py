@@ -96,8 +96,9 @@ def test_the_page_of_metrics_has_every_family_with_its_type_and_labels(with_inst
     served = {name: (kind, {label for _, labels in samples for label in re.findall(r'(\w+)="', labels)} - {"le"})
               for name, (kind, samples) in families(asked(with_instance[0], "")[1]).items()}
     assert served == {name: listed.get(name) for name in served}
-    # These come with a webhook, and with the first reading of the meter.
-    assert [name for name in listed if name not in served and not name.startswith(("cetcd_alert_", "cetcd_usage_"))] == []
+    # These come with a webhook, with the first reading of the meter, and with HTTPS.
+    later = ("cetcd_alert_", "cetcd_usage_", "cetcd_api_certificate_")
+    assert [name for name in listed if name not in served and not name.startswith(later)] == []
 
 
 def test_open_metrics_are_for_who_asks_for_them(with_instance):

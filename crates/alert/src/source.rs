@@ -2,6 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
+use cetcd_core::condition::ConditionKind;
 use cetcd_monitor::Monitor;
 use cetcd_store::view::View;
 use jiff::Timestamp;
@@ -56,7 +57,10 @@ impl Source for Instances {
         }
         let all = self.monitor.all_conditions(&instance, now);
         // What is not known yet after a start was wrong when it was last known.
-        let Some(condition) = all.into_iter().find(|condition| condition.kind == alert.kind) else { return false };
+        let Some(condition) = all.iter().find(|condition| condition.kind == alert.kind) else {
+            // This condition is absent if `tls.cert` is no longer set.
+            return alert.kind == ConditionKind::ApiCertificateValid && !all.is_empty();
+        };
         if condition.holds {
             self.monitor.may_report_that_it_holds(&alert.instance, alert.kind, now)
         } else {

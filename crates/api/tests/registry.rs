@@ -63,6 +63,9 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
     }
 }
 
+/// Optional parameters that cetcd adds to published actions.
+const EXTENSION_PARAMETERS: [(&str, &str); 1] = [("DescribeEtcdCredentials", "Temporary")];
+
 #[test]
 fn every_action_is_declared_as_the_specification_has_it() {
     let spec = spec();
@@ -75,7 +78,11 @@ fn every_action_is_declared_as_the_specification_has_it() {
         assert_eq!(spec["group"], info.group, "{name}");
         assert_eq!(spec["rate_limit_per_s"], info.rate_limit, "{name}");
         assert_eq!(info.changes, !name.starts_with("Describe"), "{name}");
-        fields_match(name, &spec["request"], info.request);
+        let added = EXTENSION_PARAMETERS.iter().filter(|(action, _)| action == name).map(|(_, parameter)| *parameter);
+        let (published, ours) = info.request.split_at(spec["request"].as_array().unwrap().len());
+        fields_match(name, &spec["request"], published);
+        assert!(ours.iter().map(|field| field.name).eq(added), "{name}: parameters that are not published");
+        assert!(ours.iter().all(|field| !field.required && field.doc.contains("extension")), "{name}");
         fields_match(name, &spec["response"], info.response);
         for code in strings(&spec["error_codes"]) {
             assert!(info.error_codes.iter().any(|known| known.as_str() == code), "{name}: {code}");

@@ -117,7 +117,12 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
         }
         return print_data(format, &answer["Credentials"]);
     };
-    let files = write(client, id, dir)?;
+    let files = write(client, id, dir, false)?;
+    if let Some(info) =
+        files.files.as_ref().and_then(|[_, cert, _]| cetcd_pki::first_to_expire(&std::fs::read(cert).ok()?))
+    {
+        inform!("The client certificate expires at {:.0}. Run this command again before then.", info.not_after);
+    }
     say!("etcdctl {}", files.etcdctl_flags().join(" "))?;
     Ok(())
 }
@@ -137,6 +142,7 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
         issue.write.as_deref().map(|dir| anyhow::Ok((endpoint(client, &issue.id)?, folder(dir)?))).transpose()?;
     let answer = client.call("IssueEtcdCertificate", &parameters)?;
     let credential = &answer["Credential"];
+    inform!("The client certificate expires at {}. Issue a new one before then.", text(&answer["ExpiresAt"]));
     match place {
         Some((endpoint, dir)) => {
             let files = ClientFiles { endpoint, files: Some(put(credential, &dir)?) };
@@ -187,10 +193,12 @@ fn rotate(client: &Client, rotate: &Rotate) -> Result<()> {
     Ok(())
 }
 
-/// Writes the credentials of `id` into `dir`.
-pub fn write(client: &Client, id: &str, dir: &Path) -> Result<ClientFiles> {
+/// Writes the credentials of `id` into `dir`. `temporary` files do not count as a download for the expiry warning.
+pub fn write(client: &Client, id: &str, dir: &Path, temporary: bool) -> Result<ClientFiles> {
     let endpoint = endpoint(client, id)?;
-    let answer = client.call("DescribeEtcdCredentials", &json!({ "InstanceId": id }))?;
+    let parameters =
+        if temporary { json!({ "InstanceId": id, "Temporary": true }) } else { json!({ "InstanceId": id }) };
+    let answer = client.call("DescribeEtcdCredentials", &parameters)?;
     let Some(credential) = answer["Credentials"].get(0) else {
         return Ok(ClientFiles { endpoint, files: None });
     };

@@ -25,8 +25,7 @@ pub struct Ctl {
 /// Runs etcdctl and answers its exit code. The credentials live in a private directory until it ends.
 pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let client = &Client::open(global)?;
-    let version: EtcdVersion =
-        text(&client.instance(&ctl.id)?["Version"]).parse().map_err(|reason: String| anyhow::anyhow!(reason))?;
+    let version: EtcdVersion = text(&client.instance(&ctl.id)?["Version"]).parse()?;
     // Any user of the API runs this command, also one who may not read the service's data directory.
     let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();
     let settings = if is_operator { global.settings(None)? } else { global.settings_from(None)? };
@@ -42,7 +41,7 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
         .prefix("cetcd-ctl-")
         .tempdir()
         .context("cannot create a private temporary directory")?;
-    let files = credentials::write(client, &ctl.id, dir.path())?;
+    let files = credentials::write(client, &ctl.id, dir.path(), true)?;
     let mut command = Command::new(&etcdctl);
     if !version.at_least(3, 4) {
         // Older ones speak the API of etcd 2 unless told; newer ones warn of the variable.

@@ -80,6 +80,7 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
         ("backups", runtime.block_on(backups(&settings, &dir))),
         ("versions", versions(&settings)),
         ("ports", ports()),
+        ("certificate", certificate(&settings)),
         ("service", service(&Global { data_dir: Some(dir.clone()), ..global.clone() }, &settings)),
     ];
     let shown = |(name, found): (&str, Result<Found>)| {
@@ -254,6 +255,19 @@ fn versions(settings: &Settings) -> Result<Found> {
     };
     let (against, _) = advisory::against(&advisories::load(&settings.etcd.dir()?), &newest);
     Ok(Found::of(against.is_empty(), format!("the newest installed version is {newest}"), &against.english()))
+}
+
+fn certificate(settings: &Settings) -> Result<Found> {
+    let Some(path) = &settings.tls.cert else {
+        return Ok(Found::Well("`tls.cert` is not set, so the API has no certificate for you to renew".to_owned()));
+    };
+    let chain = fs::read(path).with_context(|| format!("cannot read {} (`tls.cert`)", path.display()))?;
+    let validity = cetcd_server::api_certificate::validity(&chain)
+        .with_context(|| format!("{} (`tls.cert`) is not a PEM certificate", path.display()))?;
+    let condition = cetcd_core::expiry::of_api(&path.display().to_string(), validity, jiff::Timestamp::now());
+    let (seen, advice) = (condition.reason.english(), "replace the files that `tls.cert` and `tls.key` name");
+    ensure!(condition.severity() != Severity::Critical, "{seen}; {advice}");
+    Ok(Found::of(condition.holds, seen, advice))
 }
 
 /// Members have loopback addresses of their own: only what listens on every address is in their way.

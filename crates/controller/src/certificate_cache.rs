@@ -9,7 +9,7 @@ use std::{
 use cetcd_core::InstanceId;
 use cetcd_etcd::admin::ClientCredentials;
 use cetcd_runtime::Fingerprint;
-use cetcd_store::records;
+use cetcd_store::{issued, records};
 
 use crate::{Result, World, certificates::Read};
 
@@ -55,11 +55,20 @@ pub(crate) async fn read(world: &World, id: &InstanceId) -> Result<Option<Arc<Ce
         return Ok(Some(known));
     }
     let all = records::open_certificates(&world.sealer, id, &entry)?;
+    // Issuing or revoking one also writes the certificates, so their revision covers these records.
+    let requested = match issued::all(world.store.as_ref(), &world.sealer, id).await {
+        // A damaged record must not block repairs.
+        Err(error @ cetcd_store::Error::NotAuthentic) => {
+            tracing::error!(instance = %id, %error, "cannot check when the issued client certificates expire");
+            Vec::new()
+        }
+        read => read?,
+    };
     let print = |ordinal: &u32| Some((*ordinal, Fingerprint::of(&all.of_member(*ordinal)?)));
     let certificates = Arc::new(Certificates {
         revision: entry.mod_revision,
         client: Arc::new(ClientCredentials { ca: all.trusted(), client: all.client.clone() }),
-        read: Read::new(world.issuer.as_ref(), &all)?,
+        read: Read::new(world.issuer.as_ref(), &all)?.with_clients(&all, &requested),
         prints: all.members.keys().filter_map(print).collect(),
     });
     world.certificates.all().insert(id.clone(), Arc::clone(&certificates));

@@ -8,11 +8,15 @@ use std::{
 use cetcd_core::{
     Instance, Status,
     certificates::{Handover, Holder, Issued, Leaf, Validity},
+    expiry::{ClientCertificate, Origin},
     member::KeyPair,
     status::MemberRecord,
 };
 use cetcd_pki::{Authority, CA_LIFE, LEAF_LIFE, LeafRequest, inspect};
-use cetcd_store::records::{InstanceCertificates, MemberPairs};
+use cetcd_store::{
+    issued::IssuedCertificate,
+    records::{InstanceCertificates, MemberPairs},
+};
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{Error, Result};
@@ -131,6 +135,7 @@ pub(crate) struct Read {
     client: Facts,
     members: BTreeMap<u32, (Facts, Facts)>,
     revocations: u64,
+    clients: Vec<ClientCertificate>,
 }
 
 impl Read {
@@ -148,7 +153,25 @@ impl Read {
             client: issuer.read(&all.client.cert)?,
             members: all.members.iter().map(pair).collect::<Result<_>>()?,
             revocations: all.revocations.number,
+            clients: Vec::new(),
         })
+    }
+
+    /// Adds the client certificates that users have, except those of a CA that was rotated out.
+    pub fn with_clients(self, all: &InstanceCertificates, requested: &[IssuedCertificate]) -> Self {
+        let authorities = [Some(&all.authority), all.outgoing.as_ref()].into_iter().flatten();
+        let trusted: Vec<String> = authorities.filter_map(|ca| Some(inspect(&ca.cert).ok()?.key_id)).collect();
+        let downloaded = all.downloaded.iter().map(|one| (one, Origin::Downloaded));
+        let requested = requested
+            .iter()
+            .map(|one| (one, Origin::Requested { user: one.common_name.clone(), revoked: one.revocation.is_some() }));
+        let clients = downloaded.chain(requested).filter(|(one, _)| trusted.contains(&one.authority));
+        let clients = clients.map(|(one, origin)| ClientCertificate {
+            serial: one.serial.clone(),
+            validity: Validity { from: one.issued_at, until: one.until },
+            origin,
+        });
+        Self { clients: clients.collect(), ..self }
     }
 
     /// What a plan asks of them: those of members that are on record.
@@ -177,6 +200,7 @@ impl Read {
             handover: self.handover,
             leaves,
             revocations: self.revocations,
+            clients: self.clients.clone(),
         }
     }
 }

@@ -3,6 +3,8 @@
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
+use crate::expiry::ClientCertificate;
+
 /// When a certificate holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Validity {
@@ -120,6 +122,8 @@ pub struct Issued {
     pub leaves: Vec<Leaf>,
     /// How often certificates of clients were revoked.
     pub revocations: u64,
+    /// The client certificates that users have, if members still trust their CA.
+    pub clients: Vec<ClientCertificate>,
 }
 
 impl Issued {

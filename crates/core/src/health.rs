@@ -6,6 +6,7 @@ use crate::{
     Status, advisory,
     clock::is_over,
     condition::{ConditionKind, Severity},
+    expiry,
     membership::{self, entry},
     observed::{Health, KeysHash, Observed, ObservedMember, Process},
     operation::Pause,
@@ -95,15 +96,17 @@ const LONG_PAUSE: SignedDuration = SignedDuration::from_hours(1);
 
 /// Conditions that an instance has only from the first time that they do not hold: what speaks against each, and how urgent
 /// that is.
-pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 2] {
+pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 3] {
     let is_long = inputs.pause().is_some_and(|pause| is_over(pause.since, LONG_PAUSE, inputs.now));
     let paused = inputs.pause().map(why_paused).unwrap_or_default();
     let oldest = inputs.status.members.iter().map(|record| &record.run.version).min();
     let (advised, grade) =
         advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&inputs.instance.spec.cluster.version));
+    let expiring = expiry::of_clients(&inputs.instance.id, &inputs.observed.issued, inputs.now);
     [
         (ConditionKind::Managed, paused, if is_long { Severity::Warning } else { Severity::Info }),
         (ConditionKind::VersionSupported, advised, grade),
+        (ConditionKind::ClientCertificatesValid, expiring, Severity::Warning),
     ]
 }
 

@@ -16,6 +16,7 @@ pub mod disk;
 pub mod entropy;
 pub mod epoch;
 pub mod event;
+pub mod expiry;
 pub mod health;
 pub mod id;
 pub mod instance;

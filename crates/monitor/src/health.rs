@@ -12,7 +12,15 @@ use jiff::{SignedDuration, Timestamp};
 
 use crate::{Monitor, judge};
 
+/// Returns the condition of the API's certificate at a given time.
+pub(crate) type ApiCertificateCheck = Box<dyn Fn(Timestamp) -> Option<Condition> + Send + Sync>;
+
 impl Monitor {
+    /// Adds the condition of the API's certificate to every instance. Only the first call has an effect.
+    pub fn watch_api_certificate(&self, check: impl Fn(Timestamp) -> Option<Condition> + Send + Sync + 'static) {
+        self.api_certificate.get_or_init(|| Box::new(check));
+    }
+
     /// Every condition of the instance at `now`. Before the controller's first observation nothing is known.
     pub fn all_conditions(&self, instance: &Instance, now: Timestamp) -> Vec<Condition> {
         let (id, view) = (&instance.id, self.view());
@@ -31,6 +39,7 @@ impl Monitor {
         }
         if !conditions.is_empty() {
             conditions.extend(self.conditions(id));
+            conditions.extend(self.api_certificate.get().and_then(|check| check(now)));
         }
         let by = wanted_by(instance).and_then(PrometheusId::parse).and_then(|id| view.prometheus_status(&id));
         conditions.extend(prometheus::condition(instance, by.as_deref()));

@@ -81,6 +81,7 @@ pub struct Monitor {
     trouble: OnceLock<watch::Receiver<Option<Trouble>>>,
     leadership: OnceLock<Arc<dyn Leadership>>,
     disks: Mutex<Vec<Disk>>,
+    pub(crate) api_certificate: OnceLock<crate::health::ApiCertificateCheck>,
 }
 
 /// What is remembered of an instance.
@@ -105,6 +106,7 @@ impl Monitor {
             trouble: OnceLock::new(),
             leadership: OnceLock::new(),
             disks: Mutex::default(),
+            api_certificate: OnceLock::new(),
         })
     }
 

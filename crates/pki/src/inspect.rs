@@ -66,6 +66,13 @@ pub fn inspect(cert_pem: &str) -> Result<Info> {
     })
 }
 
+/// Returns the certificate of a PEM chain that expires first, or `None` if none can be read.
+pub fn first_to_expire(chain: &[u8]) -> Option<Info> {
+    let chain = String::from_utf8_lossy(chain);
+    let all = chain.match_indices("-----BEGIN CERTIFICATE-----").filter_map(|(at, _)| inspect(&chain[at..]).ok());
+    all.min_by_key(|info| info.not_after)
+}
+
 /// The common name in a certificate, DER.
 pub fn common_name(certificate: &[u8]) -> Option<String> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;

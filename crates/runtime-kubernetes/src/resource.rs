@@ -222,9 +222,11 @@ impl Resource<'_> {
     async fn connect(
         &self,
         instance: &Instance,
-        about: Value,
+        mut about: Value,
         written: &mut BTreeMap<String, String>,
     ) -> Result<(), Error> {
+        // The Secret follows every renewal, so it says nothing about the copies that users have.
+        about["Temporary"] = true.into();
         let (object, answer) = (&self.object, self.call("DescribeEtcdCredentials", about).await?);
         let (pair, endpoint) =
             (&answer["Credentials"][0], format!("https://{}.{}.svc:2379", instance.id, object.namespace()));

@@ -150,8 +150,12 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
     let registry = Arc::new(Mutex::new(registry));
-    let gateway =
-        Gateway::new(gateway_options(&base.settings, &base.dir), service, Arc::clone(&accounts) as _, registry)?;
+    let gateway = Gateway::new(
+        gateway_options(&base.settings, &base.dir),
+        service,
+        Arc::clone(&accounts) as _,
+        Arc::clone(&registry),
+    )?;
     gateway.serve_streams(streams);
     gateway.offer_sign_in(SignIn::new(Arc::clone(&gateway.service().logins), base.settings.identity.offers()));
 
@@ -160,6 +164,10 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         .with_context(|| format!("cannot listen on {listen}; choose another address with --listen"))?;
     let address = listener.local_addr()?;
     let presented = Presented::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
+    if let Some(presented) = &presented {
+        let mut registry = registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
+        crate::api_certificate::report(presented, &base.settings, &monitor, &mut registry);
+    }
     let tls = presented.as_ref().map(Presented::server_config).transpose()?;
     if let Err(error) = settings::record::write(&base.dir, &base.sealer, &base.settings, |n| std::env::var(n).ok()) {
         tracing::warn!("the settings could not be recorded, so commands on this host need --config: {error:#}");

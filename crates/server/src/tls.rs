@@ -23,7 +23,7 @@ use rustls::{
 use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 
-use crate::settings::Settings;
+use crate::{api_certificate, settings::Settings};
 
 /// How often it is checked whether the certificate is another, as where a program renews it.
 const POLL_EVERY: Duration = Duration::from_secs(60);
@@ -34,7 +34,7 @@ pub struct Presented {
     dir: PathBuf,
     address: SocketAddr,
     clock: Arc<dyn Clock>,
-    current: RwLock<(Pem, Arc<CertifiedKey>)>,
+    current: RwLock<(Pem, Arc<CertifiedKey>, Option<Validity>)>,
 }
 
 /// A chain and its key.
@@ -55,7 +55,13 @@ impl Presented {
         let dir = dir.join("tls");
         let pem = pem(files.as_ref(), &dir, address, clock.now())?;
         let key = certified(&pem)?;
-        Ok(Some(Arc::new(Self { files, dir, address, clock, current: RwLock::new((pem, Arc::new(key))) })))
+        let validity = api_certificate::validity(&pem.0);
+        Ok(Some(Arc::new(Self { files, dir, address, clock, current: RwLock::new((pem, Arc::new(key), validity)) })))
+    }
+
+    /// When the certificate in use is valid.
+    pub fn validity(&self) -> Option<Validity> {
+        self.current.read().unwrap_or_else(PoisonError::into_inner).2
     }
 
     /// How to serve with it.
@@ -74,7 +80,8 @@ impl Presented {
             return Ok(false);
         }
         let key = certified(&pem)?;
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = (pem, Arc::new(key));
+        let validity = api_certificate::validity(&pem.0);
+        *self.current.write().unwrap_or_else(PoisonError::into_inner) = (pem, Arc::new(key), validity);
         tracing::info!("the API now serves a new certificate");
         Ok(true)
     }

@@ -40,7 +40,7 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use zeroize::Zeroizing;
 
 pub use self::decode::{Decode, Record, decode};
-use crate::{Entry, Error, Op, Result, Store, passwords::RootPasswords, seal::Sealer};
+use crate::{Entry, Error, Op, Result, Store, issued::IssuedCertificate, passwords::RootPasswords, seal::Sealer};
 
 /// Prefix of every instance.
 pub const INSTANCES: &str = "/instances/";
@@ -221,6 +221,9 @@ pub struct InstanceCertificates {
     /// Those of clients that are no longer good.
     #[serde(default)]
     pub revocations: Revocations,
+    /// The `root` certificate that a user downloaded last. `client` may have been renewed since.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub downloaded: Option<IssuedCertificate>,
     /// What a newer release wrote beside them, which survives our rewriting.
     #[serde(flatten)]
     pub unknown: Unknown,
@@ -252,6 +255,7 @@ impl InstanceCertificates {
             peers_incoming: None,
             peers_outgoing: String::new(),
             revocations: Revocations::default(),
+            downloaded: None,
             unknown: Unknown::new(),
         }
     }

@@ -86,6 +86,17 @@ groups:
           summary: "A certificate of {{ $labels.instance }} expires in {{ $value | humanizeDuration }}."
           description: "cetcd should have renewed it after two thirds of its lifetime. Run `cetcd get {{ $labels.instance }}` to see why it did not."
           runbook: "docs/runbooks.md#cetcdcertificateends"
+      - alert: CetcdApiCertificateExpiring
+        # In the last 30 days, or in the last quarter of a shorter lifetime.
+        expr: >-
+          cetcd_api_certificate_end_timestamp_seconds - time()
+          < clamp_max((cetcd_api_certificate_end_timestamp_seconds - cetcd_api_certificate_start_timestamp_seconds) / 4, 2592000)
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: "The certificate of cetcd's API expires soon or has expired."
+          description: "Run `cetcd doctor` on the server to see the file and the date. Replace the files that `tls.cert` and `tls.key` name. The service loads them within a minute."
+          runbook: "docs/runbooks.md#cetcdapicertificateexpiring"
       - alert: CetcdActionsFail
         expr: cetcd:actions_failed:increase15m > 10
         for: 5m

@@ -28,6 +28,9 @@ action! {
         request: DescribeEtcdCredentialsRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Set to true if the caller discards the credentials after use or refreshes them automatically. The call
+            /// then neither causes nor clears a warning about their expiry. This parameter is a cetcd extension.
+            "Temporary" temporary: Option<bool> => example("false");
         }
         response: DescribeEtcdCredentialsResponse {
             /// The credentials.

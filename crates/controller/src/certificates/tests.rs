@@ -126,3 +126,25 @@ fn peers_that_shared_the_ca_of_clients_get_their_own_by_a_rotation_or_alone() {
     assert!(alone.client == shared.client && alone.authority == shared.authority, "clients are not concerned");
     walked(shared, &ROTATION);
 }
+
+#[test]
+fn client_certificates_of_a_withdrawn_ca_are_left_out() {
+    let ((instance, status), issuer) = (records(), PkiIssuer::default());
+    let now: Timestamp = "2026-12-01T00:00:00Z".parse().unwrap();
+    let mut all = complete(&issuer, &instance, &status, None, now).unwrap();
+    let certificate = |serial: &str, authority: &str| IssuedCertificate {
+        serial: serial.to_owned(),
+        common_name: None,
+        issued_at: now,
+        until: now + LEAF_LIFE,
+        authority: authority.to_owned(),
+        revocation: None,
+    };
+    let current = inspect(&all.authority.cert).unwrap().key_id;
+    all.downloaded = Some(certificate("01", &current));
+    let requested = [certificate("02", &current), certificate("03", "withdrawn")];
+    let known = Read::new(&issuer, &all).unwrap().with_clients(&all, &requested).issued(&instance, &status);
+    let kept: Vec<_> =
+        known.clients.iter().map(|one| (one.serial.as_str(), one.origin == Origin::Downloaded)).collect();
+    assert_eq!(kept, [("01", true), ("02", false)]);
+}

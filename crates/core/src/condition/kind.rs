@@ -287,6 +287,20 @@ conditions! {
         advice: "Renew it with `cetcd renew ID --months N`. For automatic renewal, call ModifyEtcdConfiguration with RenewFlag set to NOTIFY_AND_AUTO_RENEW. The setting `charging.on_expiry` determines whether an expired instance keeps serving or blocks clients until it is renewed."
             / "请执行 `cetcd renew ID --months N` 续费，或通过 ModifyEtcdConfiguration 将 RenewFlag 设为 NOTIFY_AND_AUTO_RENEW 自动续费。到期后实例继续运行，或在续费前拒绝客户端连接，取决于设置 `charging.on_expiry`。",
     }
+    /// No client certificate that a user downloaded or had issued is about to expire.
+    ClientCertificatesValid {
+        Warning, alert: "EtcdClientCertificateExpiring", next: "cetcd status ID",
+        trouble: "a client certificate expires soon" / "有客户端证书即将到期",
+        advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning clears when the certificate is replaced, is revoked or expires."
+            / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。证书被替换、吊销或到期后，该警告会自动解除。",
+    }
+    /// The certificate in `tls.cert` is not about to expire.
+    ApiCertificateValid {
+        Warning, alert: "EtcdApiCertificateExpiring", next: "cetcd doctor",
+        trouble: "the API's certificate needs renewing" / "API 的证书需要更换",
+        advice: "On the server, replace the files that `tls.cert` and `tls.key` name. The service loads them within a minute, without a restart. An expired certificate blocks the CLI, the console and SDKs. It does not affect etcd clients."
+            / "请在服务器上替换 `tls.cert` 和 `tls.key` 所指的文件。服务会在一分钟内加载新文件，无需重启。证书过期后，命令行、控制台和 SDK 将无法连接，etcd 客户端不受影响。",
+    }
 }
 
 impl ConditionKind {

@@ -316,6 +316,25 @@ facts! {
 
     // Certificates and authentication.
     AuthorityNotValid "the CA certificate has expired or is not valid yet" / "CA 证书已过期或尚未生效",
+    TrustsInvalidAuthority { ordinal: u32 }
+        "member {ordinal} was started with a CA certificate that is no longer valid, and must restart to load the renewed one"
+        / "成员 {ordinal} 启动时加载的 CA 证书已失效，需要重启才能加载续期后的证书",
+    DownloadedCertificateExpires { serial: String, until: Timestamp, instance: String }
+        "the downloaded root client certificate (serial number {serial}) expires at {until}. Run `cetcd credentials {instance} --write DIR` and give the new files to your clients"
+        / "已下载的 root 客户端证书（序列号 {serial}）将于 {until} 到期。请执行 `cetcd credentials {instance} --write DIR`，并将新文件分发给客户端",
+    UserCertificateExpires { user: String, serial: String, until: Timestamp, instance: String }
+        "the client certificate of user {user} (serial number {serial}) expires at {until}. Replace it with `cetcd credentials issue {instance} --user={user} --write DIR`"
+        / "用户 {user} 的客户端证书（序列号 {serial}）将于 {until} 到期。请用 `cetcd credentials issue {instance} --user={user} --write DIR` 签发新证书",
+    UnnamedCertificateExpires { serial: String, until: Timestamp, instance: String }
+        "the client certificate with serial number {serial} expires at {until}. Replace it with `cetcd credentials issue {instance} --write DIR`"
+        / "序列号为 {serial} 的客户端证书将于 {until} 到期。请用 `cetcd credentials issue {instance} --write DIR` 签发新证书",
+    MoreCertificatesExpire { count: usize, instance: String }
+        "other client certificates also expire soon ({count} more). List them with `cetcd credentials list {instance}`"
+        / "另有 {count} 份客户端证书即将到期，可用 `cetcd credentials list {instance}` 查看",
+    ApiCertificateExpires { path: String, until: Timestamp }
+        "the API's certificate {path} (`tls.cert`) expires at {until}" / "API 的证书 {path}（`tls.cert`）将于 {until} 到期",
+    ApiCertificateExpired { path: String, until: Timestamp }
+        "the API's certificate {path} (`tls.cert`) expired at {until}" / "API 的证书 {path}（`tls.cert`）已于 {until} 过期",
     AuthorityChanges "a CA rotation is in progress" / "实例正在更换 CA",
     PeersShareAuthority
         "an earlier cetcd release used one CA for both peers and clients, so the peer port accepts client certificates"

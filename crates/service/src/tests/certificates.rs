@@ -1,6 +1,7 @@
 use cetcd_api::actions::{
-    DescribeEtcdCertificates, DescribeEtcdCertificatesRequest, IssueEtcdCertificate, IssueEtcdCertificateRequest,
-    IssueEtcdCertificateResponse, RevokeEtcdCertificate, RevokeEtcdCertificateRequest, RevokeEtcdCertificateResponse,
+    DescribeEtcdCertificates, DescribeEtcdCertificatesRequest, DescribeEtcdCredentials, DescribeEtcdCredentialsRequest,
+    IssueEtcdCertificate, IssueEtcdCertificateRequest, IssueEtcdCertificateResponse, RevokeEtcdCertificate,
+    RevokeEtcdCertificateRequest, RevokeEtcdCertificateResponse,
 };
 use cetcd_api::structures::EtcdCertificate;
 use cetcd_core::{
@@ -164,4 +165,39 @@ async fn members_that_cannot_refuse_a_single_certificate_are_reported() {
     bench.set_status(&id, &Status { conditions: vec![outdated], ..Status::default() }).await;
     let text = refusal(revoked(&bench, &id, &serial).await, Code::OperationDenied);
     assert!(text.contains("RotateEtcdCredentials"), "{text}");
+}
+
+/// Reads the credentials, and returns the stored certificates afterwards.
+async fn download(bench: &Bench, id: &InstanceId, temporary: Option<bool>) -> records::Record<InstanceCertificates> {
+    let request = DescribeEtcdCredentialsRequest { instance_id: id.to_string(), temporary };
+    assert_eq!(bench.ask::<DescribeEtcdCredentials>(request).await.unwrap().credentials.unwrap().len(), 1);
+    bench.service.certificates(id).await.unwrap().unwrap()
+}
+
+#[tokio::test]
+async fn a_download_is_recorded_once_unless_it_is_temporary() {
+    let bench = Bench::new().await;
+    let (id, all) = certified(&bench).await;
+    assert_eq!(download(&bench, &id, Some(true)).await.value.downloaded, None);
+    bench.store.losses.store(1, Ordering::Relaxed);
+    let first = download(&bench, &id, None).await;
+    assert_eq!(first.value.downloaded.unwrap().serial, inspect(&all.client.cert).unwrap().serial);
+    assert_eq!(download(&bench, &id, None).await.revision, first.revision);
+}
+
+#[tokio::test]
+async fn credentials_are_returned_when_the_store_refuses_writes() {
+    let bench = Bench::new().await;
+    let (id, _) = certified(&bench).await;
+    bench.store.refuses_writes.store(true, Ordering::Relaxed);
+    assert_eq!(download(&bench, &id, None).await.value.downloaded, None);
+}
+
+#[tokio::test]
+async fn issuing_changes_the_revision_that_the_controller_caches_by() {
+    let bench = Bench::new().await;
+    let (id, _) = certified(&bench).await;
+    let before = download(&bench, &id, None).await.revision;
+    issued(&bench, &id, None).await;
+    assert!(download(&bench, &id, None).await.revision > before);
 }

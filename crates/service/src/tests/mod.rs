@@ -427,6 +427,8 @@ pub struct Racing {
     inner: MemoryStore,
     /// Before so many more transactions, another one changes everything that they compare.
     pub losses: AtomicUsize,
+    /// Makes every transaction fail.
+    pub refuses_writes: std::sync::atomic::AtomicBool,
 }
 
 #[async_trait]
@@ -441,6 +443,9 @@ impl Store for Racing {
     }
     async fn txn(&self, txn: Txn) -> cetcd_store::Result<TxnOutcome> {
         tokio::task::yield_now().await;
+        if self.refuses_writes.load(Ordering::Relaxed) {
+            return Err(cetcd_store::Error::Closed);
+        }
         if self.losses.fetch_update(Ordering::Relaxed, Ordering::Relaxed, |left| left.checked_sub(1)).is_ok() {
             for compare in &txn.compare {
                 if let cetcd_store::Compare::ModRevision { key, .. } = compare

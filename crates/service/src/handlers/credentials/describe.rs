@@ -1,13 +1,24 @@
 //! DescribeEtcdCredentials: what a client needs to be let in.
 
+use std::time::Duration;
+
 use cetcd_api::{
     Error,
     actions::{DescribeEtcdCredentials, DescribeEtcdCredentialsRequest, DescribeEtcdCredentialsResponse},
     structures::EtcdCredential,
 };
-use cetcd_store::records::Record;
+use cetcd_core::InstanceId;
+use cetcd_pki::inspect;
+use cetcd_store::{
+    Compare, Store, Txn,
+    issued::IssuedCertificate,
+    records::{self, InstanceCertificates, Record},
+};
 
-use crate::{Context, Handler, Service};
+use crate::{Context, Handler, Service, changes::commit::ATTEMPTS};
+
+/// How long a response waits for its download to be recorded.
+const RECORD_WITHIN: Duration = Duration::from_secs(2);
 
 impl Handler<DescribeEtcdCredentials> for Service {
     /// Empty where clients need none (https off) and until the certificates are issued, early in the creation.
@@ -20,11 +31,69 @@ impl Handler<DescribeEtcdCredentials> for Service {
     ) -> Result<DescribeEtcdCredentialsResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let issued = if instance.spec.cluster.security.https { self.certificates(&instance.id).await? } else { None };
+        if let Some(all) = issued.as_ref().filter(|_| request.temporary != Some(true)) {
+            self.record_download(&instance.id, all).await;
+        }
         let credentials = issued.map(|Record { value: all, .. }| EtcdCredential {
             ca_cert: Some(all.trusted()),
             cert: Some(all.client.cert),
             key: Some(all.client.key),
         });
         Ok(DescribeEtcdCredentialsResponse { credentials: Some(credentials.into_iter().collect()) })
+    }
+}
+
+impl Service {
+    /// Records that a user has the current `root` certificate, for the warning before it expires. Each certificate takes one
+    /// write. A failure is only logged, because users need credentials even if the store is read-only.
+    async fn record_download(&self, id: &InstanceId, all: &Record<InstanceCertificates>) {
+        let (Ok(client), Ok(authority)) = (inspect(&all.value.client.cert), inspect(&all.value.authority.cert)) else {
+            return;
+        };
+        let download = IssuedCertificate {
+            serial: client.serial,
+            common_name: client.common_name,
+            issued_at: client.not_before,
+            until: client.not_after,
+            authority: authority.key_id,
+            revocation: None,
+        };
+        let error = match self.within(RECORD_WITHIN, self.write_download(id, all.clone(), download)).await {
+            Some(Ok(true) | Err(cetcd_store::Error::DryRun)) => return,
+            Some(Ok(false)) => "other requests kept changing the certificates".to_owned(),
+            Some(Err(error)) => error.to_string(),
+            None => "the metadata store did not respond in time".to_owned(),
+        };
+        tracing::warn!(instance = %id, error, "cannot record a download of credentials; the expiry warning may be missing or outdated");
+    }
+
+    /// Returns false if every attempt lost a race.
+    async fn write_download(
+        &self,
+        id: &InstanceId,
+        mut all: Record<InstanceCertificates>,
+        download: IssuedCertificate,
+    ) -> cetcd_store::Result<bool> {
+        let key = records::certificates_key(id);
+        for _ in 0..ATTEMPTS {
+            if all.value.downloaded.as_ref() == Some(&download) {
+                return Ok(true);
+            }
+            all.value.downloaded = Some(download.clone());
+            let txn = Txn::new().when(Compare::mod_revision(key.clone(), all.revision)).then(records::put_secret(
+                &self.sealer,
+                &key,
+                &records::encode(&all.value),
+            ));
+            if self.store.txn(txn).await?.succeeded {
+                return Ok(true);
+            }
+            match records::certificates(self.store.as_ref(), &self.sealer, id).await? {
+                Some(current) => all = current,
+                // The instance was deleted.
+                None => return Ok(true),
+            }
+        }
+        Ok(false)
     }
 }

@@ -1,0 +1,209 @@
+//! Warnings about certificates that cetcd cannot renew: those that users have in files, and the API's `tls.cert`.
+
+use jiff::{SignedDuration, Timestamp};
+
+use crate::{
+    InstanceId,
+    certificates::{Issued, Validity},
+    condition::{Condition, ConditionKind, Severity},
+    reason::{Fact, Reason},
+};
+
+/// The longest time between a warning and the expiry.
+const NOTICE: SignedDuration = SignedDuration::from_hours(30 * 24);
+
+/// A certificate that was requested for at most this long is meant to expire.
+const SHORT_LIVED: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// How many certificates a warning names.
+const MOST_NAMED: usize = 5;
+
+/// A client certificate that a user has.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct ClientCertificate {
+    /// The serial number, in hexadecimal.
+    pub serial: String,
+    /// From its issue to its expiry.
+    pub validity: Validity,
+    /// How the user got it.
+    pub origin: Origin,
+}
+
+/// How a user got a client certificate.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Origin {
+    /// The `root` certificate that was downloaded last.
+    Downloaded,
+    /// Issued on request.
+    Requested {
+        /// The etcd user that it identifies, if any.
+        user: Option<String>,
+        /// Whether it was revoked.
+        revoked: bool,
+    },
+}
+
+/// Returns when the warning begins: 30 days before the expiry, or in the last quarter of a shorter lifetime. Automatic renewal
+/// usually happens at two thirds, so it causes no warning.
+fn warning_start(validity: Validity) -> Timestamp {
+    let notice = NOTICE.min(validity.until.duration_since(validity.from) / 4);
+    validity.until.saturating_sub(notice).unwrap_or(validity.from)
+}
+
+impl ClientCertificate {
+    fn is_revoked(&self) -> bool {
+        matches!(self.origin, Origin::Requested { revoked: true, .. })
+    }
+
+    /// A certificate that expires with its CA may have been requested for longer.
+    fn is_short_lived(&self, authority: Option<Validity>) -> bool {
+        let Validity { from, until } = self.validity;
+        self.origin != Origin::Downloaded
+            && until.duration_since(from) <= SHORT_LIVED
+            && authority.is_none_or(|authority| authority.until != until)
+    }
+
+    /// An earlier certificate for the same user probably belongs to another client, so only one that was issued during the
+    /// warning counts.
+    fn replaces(&self, old: &Self) -> bool {
+        let is_same_user = matches!(
+            (&self.origin, &old.origin),
+            (Origin::Requested { user, revoked: false }, Origin::Requested { user: old_user, .. }) if user == old_user
+        );
+        is_same_user
+            && (warning_start(old.validity)..old.validity.until).contains(&self.validity.from)
+            && self.validity.until > old.validity.until
+    }
+
+    fn warning(&self, id: &InstanceId) -> Fact {
+        let (serial, until, instance) = (self.serial.clone(), self.validity.until, id.to_string());
+        match &self.origin {
+            Origin::Downloaded => Fact::DownloadedCertificateExpires { serial, until, instance },
+            Origin::Requested { user: None, .. } => Fact::UnnamedCertificateExpires { serial, until, instance },
+            Origin::Requested { user: Some(user), .. } => {
+                Fact::UserCertificateExpires { user: shell_word(user), serial, until, instance }
+            }
+        }
+    }
+}
+
+/// Quotes a name if a shell would otherwise split or expand it.
+fn shell_word(name: &str) -> String {
+    if name.chars().all(|c| c.is_alphanumeric() || "-_.:@/".contains(c)) {
+        name.to_owned()
+    } else {
+        format!("'{}'", name.replace('\'', r"'\''"))
+    }
+}
+
+/// Names the client certificates that expire soon and have no replacement, the earliest first. Empty if there are none.
+pub fn of_clients(id: &InstanceId, issued: &Issued, now: Timestamp) -> Reason {
+    let mut replacements: Vec<_> = issued.clients.iter().filter(|one| !one.is_short_lived(issued.authority)).collect();
+    let mut due: Vec<_> = replacements.iter().copied().filter(|one| warning_start(one.validity) <= now).collect();
+    // Each new certificate replaces one old one. A revocation shows which one the user meant.
+    due.sort_by_key(|one| (!one.is_revoked(), one.validity.until));
+    replacements.sort_by_key(|one| one.validity.from);
+    due.retain(|old| {
+        let replacement = replacements.iter().position(|new| new.replaces(old)).map(|at| replacements.remove(at));
+        replacement.is_none() && !old.is_revoked() && now < old.validity.until
+    });
+    let count = due.len().saturating_sub(MOST_NAMED);
+    let more = (count > 0).then(|| Fact::MoreCertificatesExpire { count, instance: id.to_string() });
+    due.iter().take(MOST_NAMED).map(|one| one.warning(id)).chain(more).collect()
+}
+
+/// Returns the condition of the API's certificate in the file `path`.
+pub fn of_api(path: &str, validity: Validity, now: Timestamp) -> Condition {
+    let (kind, path, until) = (ConditionKind::ApiCertificateValid, path.to_owned(), validity.until);
+    let start = warning_start(validity);
+    if now >= until {
+        let expired = Condition::new(kind, false, Fact::ApiCertificateExpired { path, until }, start);
+        return Condition { grade: Some(Severity::Critical), ..expired };
+    }
+    let holds = now < start;
+    Condition::new(kind, holds, Fact::ApiCertificateExpires { path, until }, if holds { validity.from } else { start })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::{self, at};
+
+    fn day(number: i64) -> Timestamp {
+        at(number * 24 * 3600)
+    }
+
+    fn days(from: i64, until: i64) -> Validity {
+        Validity { from: day(from), until: day(until) }
+    }
+
+    fn requested(serial: &str, user: &str, from: i64, until: i64) -> ClientCertificate {
+        let origin = Origin::Requested { user: Some(user.to_owned()), revoked: false };
+        ClientCertificate { serial: serial.to_owned(), validity: days(from, until), origin }
+    }
+
+    fn revoked(serial: &str, from: i64, until: i64) -> ClientCertificate {
+        let origin = Origin::Requested { user: Some("app".to_owned()), revoked: true };
+        ClientCertificate { origin, ..requested(serial, "app", from, until) }
+    }
+
+    fn warning(clients: &[ClientCertificate], today: i64) -> String {
+        let issued = Issued { authority: Some(days(0, 3650)), clients: clients.to_vec(), ..Issued::default() };
+        of_clients(&testing::instance(1).id, &issued, day(today)).english()
+    }
+
+    #[test]
+    fn warning_lasts_from_thirty_days_before_expiry_until_expiry() {
+        let root = [ClientCertificate { origin: Origin::Downloaded, ..requested("#1", "root", 0, 365) }];
+        assert_eq!([334, 335, 364, 365].map(|today| warning(&root, today).is_empty()), [true, false, false, true]);
+        let (text, command) = (warning(&root, 335), format!("cetcd credentials {} --write", testing::instance(1).id));
+        assert!(text.contains("#1") && text.contains(&day(365).to_string()) && text.contains(&command), "{text}");
+    }
+
+    #[test]
+    fn shorter_lifetimes_warn_in_their_last_quarter() {
+        let app = [requested("#1", "app", 0, 20)];
+        assert_eq!([14, 15].map(|today| warning(&app, today).is_empty()), [true, false]);
+    }
+
+    #[test]
+    fn revoked_and_short_lived_certificates_do_not_warn() {
+        assert_eq!(warning(&[revoked("#1", 0, 365), requested("#2", "job", 358, 365)], 364), "");
+        assert!(warning(&[requested("#1", "app", 3643, 3650)], 3649).contains("#1"), "the CA cut it short");
+    }
+
+    #[test]
+    fn only_a_lasting_certificate_for_the_same_user_replaces_one() {
+        let warns_beside = |other| warning(&[requested("#1", "app", 0, 365), other], 361).contains("#1");
+        assert!(!warns_beside(requested("#2", "app", 340, 705)));
+        assert!(warns_beside(requested("#2", "other", 340, 705)));
+        assert!(warns_beside(requested("#2", "app", 100, 465)), "issued before the warning");
+        assert!(warns_beside(requested("#2", "app", 360, 366)), "short-lived");
+        assert!(warns_beside(revoked("#2", 340, 705)));
+    }
+
+    #[test]
+    fn one_new_certificate_replaces_one_old_one() {
+        let (first, new) = (requested("#1", "app", 0, 365), requested("#3", "app", 340, 705));
+        let text = warning(&[first.clone(), requested("#2", "app", 1, 366), new.clone()], 350);
+        assert!(!text.contains("#1") && text.contains("#2"), "{text}");
+        assert!(warning(&[first, revoked("#2", 1, 366), new], 350).contains("#1"));
+    }
+
+    #[test]
+    fn warning_names_five_certificates_and_quotes_their_users() {
+        let all: Vec<_> = (0..8).map(|n| requested(&format!("#{n}"), "my app", 0, 365 + n)).collect();
+        let text = warning(&all, 360);
+        assert!(text.contains("#4") && !text.contains("#5") && text.contains("(3 more)"), "{text}");
+        assert!(text.contains("--user='my app'"), "{text}");
+    }
+
+    #[test]
+    fn api_certificate_warns_then_becomes_critical() {
+        let on = |today| {
+            let condition = of_api("api.crt", days(0, 365), day(today));
+            (!condition.holds).then(|| condition.severity())
+        };
+        assert_eq!([334, 335, 365].map(on), [None, Some(Severity::Warning), Some(Severity::Critical)]);
+    }
+}

@@ -1,0 +1,66 @@
+//! Reports when the API's certificate expires, as metrics and as a condition.
+
+use std::{fmt, sync::Arc};
+
+use cetcd_core::{certificates::Validity, expiry};
+use cetcd_monitor::Monitor;
+use prometheus_client::{
+    collector::Collector,
+    encoding::{DescriptorEncoder, EncodeMetric},
+    metrics::{MetricType, gauge::ConstGauge},
+    registry::Registry,
+};
+
+use crate::{settings::Settings, tls::Presented};
+
+/// Returns the validity of the certificate that expires first in a PEM chain, or `None` if none can be read.
+pub fn validity(chain: &[u8]) -> Option<Validity> {
+    cetcd_pki::first_to_expire(chain).map(|info| Validity { from: info.not_before, until: info.not_after })
+}
+
+/// Only `tls.cert` gets a condition, because the service renews its own certificate.
+pub(crate) fn report(presented: &Arc<Presented>, settings: &Settings, monitor: &Monitor, registry: &mut Registry) {
+    registry.register_collector(Box::new(Metrics(Arc::clone(presented))));
+    if let Some(path) = &settings.tls.cert {
+        let (path, presented) = (path.display().to_string(), Arc::clone(presented));
+        monitor.watch_api_certificate(move |now| Some(expiry::of_api(&path, presented.validity()?, now)));
+    }
+}
+
+#[derive(Debug)]
+struct Metrics(Arc<Presented>);
+
+impl Collector for Metrics {
+    fn encode(&self, mut encoder: DescriptorEncoder) -> fmt::Result {
+        let Some(Validity { from, until }) = self.0.validity() else { return Ok(()) };
+        let gauges = [
+            (
+                "cetcd_api_certificate_start_timestamp_seconds",
+                "Unix time from which the API's certificate is valid",
+                from,
+            ),
+            ("cetcd_api_certificate_end_timestamp_seconds", "Unix time at which the API's certificate expires", until),
+        ];
+        gauges.into_iter().try_for_each(|(name, help, time)| {
+            ConstGauge::new(time.as_second()).encode(encoder.encode_descriptor(name, help, None, MetricType::Gauge)?)
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_pki::{Authority, CA_LIFE, LeafRequest};
+    use jiff::Timestamp;
+
+    use super::*;
+
+    #[test]
+    fn a_chain_expires_with_its_earliest_certificate() {
+        let now = Timestamp::now();
+        let authority = Authority::create("test", now, CA_LIFE).unwrap();
+        let leaf = authority.issue_server(&LeafRequest::new(now).dns(["localhost"])).unwrap();
+        let chain = format!("{}{}{}", *leaf.key_pem, authority.cert_pem(), leaf.cert_pem);
+        assert_eq!(validity(chain.as_bytes()).unwrap().until.as_second(), leaf.not_after.as_second());
+        assert_eq!(validity(b"not PEM"), None);
+    }
+}
