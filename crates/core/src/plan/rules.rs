@@ -186,8 +186,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "restart-unresponsive",
         Hosted,
-        "Restarting a member that is running but has been unresponsive for too long.",
-        "重启仍在运行但长时间无响应的成员。",
+        "Restarting a member that is running but has been unresponsive for too long, or that was started with a CA that is no longer valid.",
+        "重启仍在运行但长时间无响应的成员，以及启动时加载的 CA 已失效的成员。",
         unresponsive::restart,
     ),
     rule(

@@ -62,7 +62,28 @@ pub(super) fn restart_founder(inputs: &Inputs<'_>) -> Option<Plan> {
     find(inputs, |_| true)
 }
 
+/// Stops a member whose CA is no longer valid, once the store has a valid one. etcd reads its CAs only at start.
+///
+/// This waits for neither a timeout nor a quorum. Such a member rejects every new connection, including those of restarted
+/// peers, so a rolling restart would never get past its first member. Members that still serve over old connections go last.
+fn reload_authority(inputs: &Inputs<'_>) -> Option<Plan> {
+    if inputs.observed.issued.authority_fails(inputs.now) {
+        return None;
+    }
+    let ordinal = inputs
+        .observed_members()
+        .map(|(_, member)| member)
+        .filter(|member| member.trusts_no_ca && member.process == Process::Running && member.data.is_present())
+        .min_by_key(|member| member.serving().map(|serving| serving.leader))?
+        .ordinal;
+    Some(Action::EndUnresponsive { ordinal }.because(Fact::TrustsInvalidAuthority { ordinal }))
+}
+
 fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord) -> bool) -> Option<Plan> {
+    reload_authority(inputs).or_else(|| timed_out(inputs, is_spared))
+}
+
+fn timed_out(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord) -> bool) -> Option<Plan> {
     let Inputs { status, observed, now, .. } = *inputs;
     let record = status.members.iter().find(|record| {
         let unresponsive =
@@ -71,10 +92,7 @@ fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord) -> bool) -> Optio
         let is_requested = inputs.is_requested(OperationKind::RestartMembers, record.ordinal);
         let enough = if is_requested { REQUESTED_TIMEOUT } else { enough };
         let long = record.unresponsive_since.is_some_and(|since| now.duration_since(since) >= enough);
-        // It reads its CAs at its start only: waiting does not help.
-        let in_vain = observed.member(record.ordinal).is_some_and(|member| member.trusts_no_ca)
-            && !observed.issued.authority_fails(now);
-        unresponsive && (long || in_vain) && is_spared(record)
+        unresponsive && long && is_spared(record)
     })?;
     let ordinal = record.ordinal;
     let because =

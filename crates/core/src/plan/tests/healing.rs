@@ -281,6 +281,42 @@ fn a_member_that_is_unresponsive_while_no_member_serves_is_started_again_after_t
 }
 
 #[test]
+fn all_members_are_restarted_after_their_ca_expired() {
+    for size in [1, 3, 5, 7, 9] {
+        let all: Vec<u32> = (0..size.into()).collect();
+        let mut world = none_serves(size, &all, 0);
+        for member in &mut world.2.members {
+            (member.trusts_no_ca, member.presents) = (true, OnDisk::Ended);
+        }
+        for &ordinal in &all {
+            assert_eq!(decided(&world), Step::Act(Action::EndUnresponsive { ordinal }), "size {size}");
+            let member = &mut world.2.members[ordinal as usize];
+            (member.process, member.health) = (Process::Exited { at: at(NOW), quick_exits: 0 }, Health::NotAsked);
+        }
+        assert_eq!(decided(&world), Step::Act(Action::RestartMembers { ordinals: all }));
+    }
+}
+
+#[test]
+fn serving_members_with_an_expired_ca_are_restarted_last() {
+    let mut world = unresponsive(0);
+    world.2.members.iter_mut().for_each(|member| member.trusts_no_ca = true);
+    // Member 1 does not serve, and member 2 is the leader.
+    for ordinal in [1, 0, 2] {
+        assert_eq!(decided(&world), Step::Act(Action::EndUnresponsive { ordinal }));
+        world.2.members[ordinal as usize].trusts_no_ca = false;
+    }
+}
+
+#[test]
+fn an_expired_ca_is_renewed_before_members_are_restarted() {
+    let mut world = none_serves(3, &[0, 1, 2], 0);
+    world.2.members.iter_mut().for_each(|member| member.trusts_no_ca = true);
+    world.2.issued.authority = Some(crate::certificates::Validity { from: at(0), until: at(NOW - 1) });
+    assert_eq!(decided(&world), Step::Act(Action::IssueCredentials));
+}
+
+#[test]
 fn a_member_that_cannot_answer_without_the_others_is_left_alone() {
     // etcd does not answer when it is started again without a quorum.
     let mut world = none_serves(3, &[0], 3 * unresponsive::TIMEOUT.as_secs());
