@@ -118,13 +118,18 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
     }
     let id = show.id.as_deref().unwrap_or_default();
     let Some(dir) = &show.write else {
-        let answer = client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into() })?;
+        let answer = client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary: None })?;
         if format == Format::Table {
             return answer.credentials.iter().flatten().try_for_each(print_texts);
         }
         return print_data(format, answer.json_of(|f| f.credentials));
     };
-    let files = write(client, id, dir)?;
+    let files = write(client, id, dir, false)?;
+    if let Some(info) =
+        files.files.as_ref().and_then(|[_, cert, _]| cetcd_pki::first_to_expire(&std::fs::read(cert).ok()?))
+    {
+        inform!("The client certificate expires at {:.0}. Run this command again before then.", info.not_after);
+    }
     say!("etcdctl {}", files.etcdctl_flags().join(" "))?;
     Ok(())
 }
@@ -150,6 +155,7 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
         issue.write.as_deref().map(|dir| anyhow::Ok((endpoint(client, &issue.id)?, folder(dir)?))).transpose()?;
     let answer = client.call(&request)?;
     let credential = &answer.credential;
+    inform!("The client certificate expires at {}. Issue a new one before then.", answer.expires_at);
     match place {
         Some((endpoint, dir)) => {
             let files = ClientFiles { endpoint, files: Some(put(credential, &dir)?) };
@@ -199,10 +205,11 @@ fn rotate(client: &Client, rotate: &Rotate) -> Result<()> {
     Ok(())
 }
 
-/// Writes the credentials of `id` into `dir`.
-pub fn write(client: &Client, id: &str, dir: &Path) -> Result<ClientFiles> {
+/// Writes the credentials of `id` into `dir`. `temporary` files do not count as a download for the expiry warning.
+pub fn write(client: &Client, id: &str, dir: &Path, temporary: bool) -> Result<ClientFiles> {
     let endpoint = endpoint(client, id)?;
-    let answer = client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into() })?;
+    let answer = client
+        .call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary: temporary.then_some(true) })?;
     let Some(credential) = answer.credentials.iter().flatten().next() else {
         return Ok(ClientFiles { endpoint, files: None });
     };

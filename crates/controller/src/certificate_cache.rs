@@ -9,7 +9,7 @@ use std::{
 use cetcd_cluster::ClientCredentials;
 use cetcd_core::InstanceId;
 use cetcd_runtime::Fingerprint;
-use cetcd_store::{Store, records, seal::Sealer};
+use cetcd_store::{Store, issued, records, seal::Sealer};
 
 use crate::{Issue, Result, World, certificates::Read};
 
@@ -60,11 +60,20 @@ impl CertificateCache {
             return Ok(Some(known));
         }
         let all = records::open_certificates(sealer, id, &entry)?;
+        // Issuing or revoking one also writes the certificates, so their revision covers these records.
+        let requested = match issued::all(store, sealer, id).await {
+            // A damaged record must not block repairs.
+            Err(error @ cetcd_store::Error::NotAuthentic) => {
+                tracing::error!(instance = %id, %error, "cannot check when the issued client certificates expire");
+                Vec::new()
+            }
+            read => read?,
+        };
         let print = |ordinal: &u32| Some((*ordinal, Fingerprint::of(&all.of_member(*ordinal)?)));
         let certificates = Arc::new(Certificates {
             revision: entry.mod_revision,
             client: Arc::new(ClientCredentials { ca: all.trusted(), client: Some(all.client.clone()) }),
-            read: Read::new(issuer, &all)?,
+            read: Read::new(issuer, &all)?.with_clients(&all, &requested),
             prints: all.members.keys().filter_map(print).collect(),
         });
         self.all().insert(id.clone(), Arc::clone(&certificates));

@@ -202,8 +202,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "restart-unresponsive",
         Hosted,
-        "Restarting a member that is frozen, or that has been unresponsive for too long without making progress.",
-        "重启进程已冻结，或长时间无响应且没有进展的成员。",
+        "Restarting a member that is frozen, has been unresponsive for too long without making progress, or trusts only an expired CA.",
+        "重启进程已冻结、长时间无响应且没有进展，或只信任已失效 CA 的成员。",
         unresponsive::restart,
     ),
     rule(

@@ -122,7 +122,28 @@ fn can_be_spared(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMe
             && (member.is_frozen() || membership::others_hold_quorum(inputs, record.ordinal)))
 }
 
+/// Stops a member whose CA is no longer valid, once the store has a valid one. etcd reads its CAs only at start.
+///
+/// This waits for neither a timeout nor a quorum. Such a member rejects every new connection, including those of restarted
+/// peers, so a rolling restart would never get past its first member. Members that still serve over old connections go last.
+fn reload_authority(inputs: &Inputs<'_>) -> Option<Plan> {
+    if inputs.observed.issued.authority_fails(inputs.now) {
+        return None;
+    }
+    let ordinal = inputs
+        .observed_members()
+        .map(|(_, member)| member)
+        .filter(|member| member.trusts_no_ca && member.process == Process::Running && member.data.is_present())
+        .min_by_key(|member| member.serving().map(|serving| serving.leader))?
+        .ordinal;
+    Some(Action::EndUnresponsive { ordinal }.because(Fact::TrustsInvalidAuthority { ordinal }))
+}
+
 fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord, &ObservedMember) -> bool) -> Option<Plan> {
+    reload_authority(inputs).or_else(|| timed_out(inputs, is_spared))
+}
+
+fn timed_out(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord, &ObservedMember) -> bool) -> Option<Plan> {
     let Inputs { status, observed, now, .. } = *inputs;
     let (record, member) = inputs.observed_members().find(|(record, member)| {
         let due = if inputs.is_requested(OperationKind::RestartMembers, record.ordinal) {
@@ -130,11 +151,7 @@ fn find(inputs: &Inputs<'_>, is_spared: impl Fn(&MemberRecord, &ObservedMember) 
         } else {
             deadline(inputs, record, member, record.restarted_unresponsive)
         };
-        // It reads its CAs at its start only: waiting does not help.
-        let in_vain = member.trusts_no_ca && !observed.issued.authority_fails(now);
-        is_unresponsive(status, observed, member)
-            && (due.is_some_and(|due| due <= now) || in_vain)
-            && is_spared(record, member)
+        is_unresponsive(status, observed, member) && due.is_some_and(|due| due <= now) && is_spared(record, member)
     })?;
     let ordinal = record.ordinal;
     let because = inputs
