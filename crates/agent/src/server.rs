@@ -180,6 +180,7 @@ impl Agent {
             }
             Call::DropQuarantined { instance, name } => result(members.drop_quarantined(&instance, &name).await),
             Call::SwapData { instance, ordinal, token } => result(members.swap_data(&instance, ordinal, &token).await),
+            Call::DropStaged { instance, ordinal } => result(members.drop_staged(&instance, ordinal).await),
             Call::DropReplaced { instance } => result(members.drop_replaced(&instance).await),
             Call::Observe { instance } => result(members.observe(&instance).await),
             Call::Forget { instance } => result(members.forget(&instance).await),
@@ -214,6 +215,8 @@ impl Agent {
         while let Some(frame) = body.frame().await {
             let frame = frame.map_err(|error| failed(io::Error::other(error)))?;
             if let Some(data) = frame.data_ref() {
+                // The member is serving from the same volume, and the snapshot's size is not known in advance.
+                cetcd_host::files::require_room(&self.work_dir, data.len() as u64).map_err(Error::of_space_check)?;
                 file.write_all(data).await.map_err(failed)?;
             }
         }

@@ -112,6 +112,11 @@ impl Members for Noted {
         Ok(())
     }
 
+    async fn drop_staged(&self, _: &InstanceId, _: u32) -> Result<(), Error> {
+        self.note("drop staged");
+        Ok(())
+    }
+
     async fn drop_replaced(&self, _: &InstanceId) -> Result<(), Error> {
         self.note("drop replaced");
         Ok(())

@@ -8,6 +8,7 @@ mod members;
 mod monitoring;
 mod recovery;
 mod restore;
+mod staging;
 
 use std::{collections::BTreeMap, sync::Arc, time::Duration};
 
@@ -146,8 +147,12 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::StartMonitoring => monitoring::start(world, subject).await,
         Action::CreateBackupPolicy => create_backup_policy(world, instance).await,
         Action::BeginRestore => restore::begin(world, subject).await,
-        Action::BackUpReplaced => restore::back_up(world, subject).await,
-        Action::RestoreMembers { ordinals } => restore::restore_members(world, subject, ordinals).await,
+        Action::FetchSnapshot | Action::BackUpReplaced | Action::StageRestore { .. } => {
+            Err(Error::WrongExecutor { action: action.name() })
+        }
+        Action::CommitRestore => staging::commit(world, subject).await,
+        Action::DiscardRestore => staging::discard(world, subject).await,
+        Action::RestoreMembers { ordinals } => staging::swap(world, subject, ordinals).await,
         Action::LatchRestored { cluster_id } => restore::latch(world, subject, *cluster_id).await,
         Action::CheckRestored => restore::check(world, subject).await,
         Action::RemoveEndpoint => Ok(world.endpoints.remove(&instance.id).await?),
@@ -332,6 +337,7 @@ async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
         txn = txn.delete(records::backup_key_key(id));
     }
     if let Some(restore) = subject.status.value.restore_under_way(&subject.instance.value) {
+        staging::remove_files(world, subject, &restore.id).await;
         txn = restore::release(world, restore, txn, |_| {}).await?;
     }
     for key in place::reserved_keys(&subject.status.value) {

@@ -71,6 +71,9 @@ pub trait Backups: Send + Sync + 'static {
     /// and refused as `fetch` does.
     async fn fetched(&self, snapshot: &Snapshot, restore: &str) -> Result<PathBuf, BackupError>;
 
+    /// Removes the file that `fetch` downloaded for this restore, also an unfinished one.
+    async fn drop_fetched(&self, restore: &str) -> Result<(), BackupError>;
+
     /// Restores the snapshot into a member of its own that is thrown away, and compares. That it does not restore is
     /// an outcome; an error is that it could not be tried.
     async fn test_restore(

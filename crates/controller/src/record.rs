@@ -8,7 +8,7 @@ use cetcd_core::{
     condition::{self, ConditionKind},
     event::{self, Event},
     health, membership,
-    plan::{Decision, Inputs, Step, auth_is_as_wanted, is_unresponsive},
+    plan::{Decision, Inputs, Step, auth_is_as_wanted, is_unresponsive, restore},
     progress, quarantine,
     reason::Reason,
     recovery,
@@ -119,6 +119,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         next.operation = None;
     }
     next.defragmenting = status.defragmenting.filter(|running| running.continues(observed, now));
+    restore::note(&mut next, observed);
     next.strangers = membership::noted_strangers(status, observed, now);
     for record in &mut next.members {
         record.identity = membership::learned(status, observed, record);

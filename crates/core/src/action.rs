@@ -167,12 +167,22 @@ pub enum Action {
     /// Record that a restore begins, or begins again where what it made is bad, and draw the token of the cluster that it
     /// makes.
     BeginRestore,
-    /// Take a snapshot of what the restore replaces, as far as a member serves, and record that.
+    /// Download and verify the snapshot that is restored.
+    FetchSnapshot,
+    /// Take the safety backup of the data that the restore replaces.
     BackUpReplaced,
-    /// Bring the snapshot, make the data of those members of it, and put it in the place of theirs, which is
-    /// kept. None of their processes runs.
+    /// Check for space, then build new data beside the data of those members, which may be running.
+    StageRestore {
+        /// Reachable members that have no staged data.
+        ordinals: Vec<u32>,
+    },
+    /// Record the point of no return, unless the restore was cancelled meanwhile.
+    CommitRestore,
+    /// Remove the files of a cancelled restore and release its snapshot.
+    DiscardRestore,
+    /// Swap in the staged data of those stopped members. Their old data is kept.
     RestoreMembers {
-        /// Members whose data is not yet of this restore.
+        /// Members that do not have the restored data yet.
         ordinals: Vec<u32>,
     },
     /// Record the ID of the cluster that the restore made, in the place of the one before.
@@ -248,11 +258,12 @@ impl Action {
     /// Whether it runs in the background as a [job](crate::job).
     pub fn is_job(&self) -> bool {
         matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
+            || matches!(self, Self::FetchSnapshot | Self::BackUpReplaced | Self::StageRestore { .. })
     }
 
     /// Whether it may take more than a moment: with the size of the data, or with what is brought from elsewhere.
     pub fn may_take_long(&self) -> bool {
-        self.is_job() || matches!(self, Self::BackUpReplaced | Self::RestoreMembers { .. } | Self::CheckRestored)
+        self.is_job() || matches!(self, Self::CheckRestored)
     }
 
     /// A short name for logs and metrics.
@@ -299,7 +310,11 @@ impl Action {
             Self::StartMonitoring => "start_monitoring",
             Self::CreateBackupPolicy => "create_backup_policy",
             Self::BeginRestore => "begin_restore",
+            Self::FetchSnapshot => "fetch_snapshot",
             Self::BackUpReplaced => "back_up_replaced",
+            Self::StageRestore { .. } => "stage_restore",
+            Self::CommitRestore => "commit_restore",
+            Self::DiscardRestore => "discard_restore",
             Self::RestoreMembers { .. } => "restore_members",
             Self::LatchRestored { .. } => "latch_restored",
             Self::CheckRestored => "check_restored",

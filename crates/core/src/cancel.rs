@@ -11,6 +11,8 @@ pub enum Refused {
     UpgradeHasBegun,
     /// It has changed authentication already, and what that was before is not known.
     AuthIsInForce,
+    /// The restore has passed its point of no return.
+    RestoreIsCommitted,
 }
 
 /// What is wanted of the instance once its open `task` is cancelled. `status` is absent before the first observation.
@@ -18,6 +20,9 @@ pub enum Refused {
 /// # Errors
 /// The task has no way back, or is past it.
 pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) -> Result<Spec, Refused> {
+    if task.kind == TaskKind::RestoreRemoteSnapshot {
+        return without_restore(task, current, status);
+    }
     let mut before = task.before.as_deref().cloned().ok_or(Refused::NoWayBack)?;
     if let Some(status) = status {
         // What ran, where an upgrade before this one had been abandoned.
@@ -33,4 +38,17 @@ pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) ->
         }
     }
     Ok(current.spec.reverted(before, task.kind))
+}
+
+/// Withdraws a restore in place that is still being prepared. A new instance has no earlier state to return to.
+fn without_restore(task: &Task, current: &Instance, status: Option<&Status>) -> Result<Spec, Refused> {
+    let status =
+        status.filter(|status| task.generation > 1 && status.cluster_id.is_some()).ok_or(Refused::NoWayBack)?;
+    let is_committed = status.restore.under_way().is_some_and(|begun| !begun.is_reversible());
+    if is_committed || status.restore_under_way(current).is_none() {
+        return Err(Refused::RestoreIsCommitted);
+    }
+    let mut spec = current.spec.clone();
+    spec.requests.restore = None;
+    Ok(spec)
 }

@@ -4,6 +4,7 @@ use jiff::Timestamp;
 
 use crate::{
     EtcdVersion, Instance, Status, action::Action, backup::Snapshot, observed::Observed, operation::Operation,
+    status::Founder,
 };
 
 /// A job that is running, or whose result is not recorded yet. An instance has at most one job of each kind of action.
@@ -35,6 +36,8 @@ pub enum Purpose {
     Versions(EtcdVersion, Vec<EtcdVersion>),
     /// The name of the snapshot that a change begins with.
     Snapshot(String),
+    /// The token of a restore, and the members that its data is staged for.
+    Restore(String, Vec<Founder>),
     /// Maintenance of a cluster.
     Maintenance {
         /// The ID of the cluster.
@@ -51,10 +54,17 @@ impl Purpose {
             return None;
         }
         let maintenance = |request| {
-            let is_replaced = status.restore_under_way(instance).is_some() || status.quorum.recovery().is_some();
+            let is_replaced = status.restore.under_way().is_some_and(|begun| !begun.is_reversible())
+                || status.quorum.recovery().is_some();
             status.cluster_id.filter(|_| !is_replaced).map(|cluster_id| Self::Maintenance { cluster_id, request })
         };
+        let restore = |founders| {
+            let begun = status.begun(status.restore_under_way(instance)?)?;
+            Some(Self::Restore(begun.token.clone(), founders))
+        };
         match action {
+            Action::FetchSnapshot | Action::BackUpReplaced => restore(Vec::new()),
+            Action::StageRestore { .. } => restore(Founder::all(status, observed)),
             Action::InstallVersion => {
                 Some(Self::Versions(status.version(&instance.spec).clone(), observed.missing_versions.clone()))
             }

@@ -34,10 +34,8 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         StepName::BackupEtcd => {
             status.is_secured(&instance.spec) || status.members.iter().all(|member| member.run.version == *version)
         }
-        StepName::BackupReplaced => {
-            restored(instance, status) || status.restore.under_way().is_some_and(|restoring| restoring.backed_up)
-        }
-        StepName::RestoreEtcd => restored(instance, status) || restore::all_have_it(instance, status, observed),
+        StepName::BackupReplaced => restored(instance, status) || restore::is_backup_settled(instance, status),
+        StepName::RestoreEtcd => restored(instance, status) || restore::is_swapped(instance, status, observed),
         StepName::CheckEtcd => restored(instance, status),
         StepName::TrustAuthority => {
             status.rotation.begun >= instance.spec.requests.credentials.rotations && !status.any_to_trust_another()

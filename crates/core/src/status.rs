@@ -8,7 +8,7 @@ mod upgrade;
 use std::net::SocketAddr;
 
 pub use defragmenting::Defragmenting;
-pub use restore::{RestoreState, Restored, Restoring};
+pub use restore::{Founder, Preparation, RestoreState, Restored, Restoring};
 pub use upgrade::{FailedUpgrade, UpgradeSnapshot, UpgradeState};
 
 use jiff::Timestamp;

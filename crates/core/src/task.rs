@@ -100,6 +100,8 @@ impl TaskKind {
         match self {
             Self::EnableInternet | Self::DisableInternet if open => Self::EnableInternet,
             Self::EnableInternet | Self::DisableInternet => Self::DisableInternet,
+            // A finished task of the restore's own kind would claim that data was restored.
+            Self::RestoreRemoteSnapshot => Self::ModifyConfiguration,
             _ => self,
         }
     }

@@ -7,6 +7,22 @@ use std::{
     path::Path,
 };
 
+/// Free space that large writes leave, so that running members on the same disk can still allocate a WAL segment and grow.
+const RESERVE: u64 = 100_000_000;
+
+/// Fails with [`io::ErrorKind::StorageFull`] unless the file system of `dir` has room for `bytes` and a reserve.
+pub fn require_room(dir: &Path, bytes: u64) -> io::Result<()> {
+    let state = rustix::fs::statvfs(dir)?;
+    let (free, needed) = (state.f_bavail.saturating_mul(state.f_frsize), bytes.saturating_add(RESERVE));
+    // Some file systems report no size at all.
+    if free >= needed || state.f_blocks == 0 {
+        return Ok(());
+    }
+    let (dir, free, needed) = (dir.display(), free / 1_000_000, needed.div_ceil(1_000_000));
+    let text = format!("not enough disk space in {dir}: {needed} MB are needed and {free} MB are free");
+    Err(io::Error::new(io::ErrorKind::StorageFull, text))
+}
+
 /// Replaces a file in one step: a reader sees the old text or the new, never a part. Mode 0600.
 ///
 /// Only one process may write the file. A temporary file that a crash left is removed by the next write.

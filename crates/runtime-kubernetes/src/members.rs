@@ -25,7 +25,7 @@ use crate::{
 
 /// How long a start waits for the member's pod. Nothing else is done for the instance meanwhile.
 const POD_WITHIN: Duration = Duration::from_secs(8);
-/// The same in a restore, where no client is served anyway.
+/// The same while the data of a restore is staged, which is a background job.
 const RESTORED_POD_WITHIN: Duration = Duration::from_secs(30);
 
 /// What a quarantined claim is listed as.
@@ -170,6 +170,10 @@ impl Members for Runtime {
 
     async fn swap_data(&self, id: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error> {
         self.member(ordinal)?.swap_data(id, ordinal, token).await
+    }
+
+    async fn drop_staged(&self, id: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        self.member(ordinal)?.drop_staged(id, ordinal).await
     }
 
     async fn drop_replaced(&self, id: &InstanceId) -> Result<(), Error> {

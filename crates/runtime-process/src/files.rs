@@ -55,10 +55,10 @@ fn open_tree(path: &Path) -> io::Result<()> {
     Ok(())
 }
 
-/// Removes a folder where nothing is in it.
+/// Removes a folder if it is empty and not a mount point.
 pub fn remove_empty_dir(path: &Path) -> io::Result<()> {
     match fs::remove_dir(path) {
-        Err(error) if error.kind() == io::ErrorKind::DirectoryNotEmpty => Ok(()),
+        Err(error) if matches!(error.kind(), io::ErrorKind::DirectoryNotEmpty | io::ErrorKind::ResourceBusy) => Ok(()),
         other => absent_is_fine(other),
     }
 }

@@ -6,7 +6,7 @@ use cetcd_core::{InstanceId, presence::Doubt};
 use tracing::warn;
 
 use super::{
-    ProcessMembers, files,
+    ProcessMembers, files, kept,
     member::{REMOVING, blocking},
 };
 use cetcd_runtime::Error;
@@ -63,7 +63,7 @@ impl ProcessMembers {
     pub(super) async fn find_late(&self, instance: &InstanceId) -> Result<Option<Doubt>, Error> {
         let dir = self.members_dir().join(instance.as_str());
         let at = dir.clone();
-        let listed = match blocking(move || files::names(&at)).await {
+        let listed = match blocking(move || occupied(&at)).await {
             Ok(names) => names,
             Err(error) => return Ok(Some(Doubt::unreadable(dir, &error))),
         };
@@ -89,7 +89,12 @@ fn folders(of: &Path) -> std::io::Result<Vec<u32>> {
         files::remove_tree(&of.join(name))?;
     }
     files::remove_empty_dir(of)?;
-    Ok(names.iter().filter_map(|name| ordinal(name)).collect())
+    Ok(occupied(of)?.iter().filter_map(|name| ordinal(name)).collect())
+}
+
+/// The names in `of`, without the directories that only hold kept data.
+fn occupied(of: &Path) -> std::io::Result<Vec<String>> {
+    Ok(files::names(of)?.into_iter().filter(|name| !kept::is_vacant(&of.join(name))).collect())
 }
 
 /// The name of a member's folder, as it is written and in no other form.

@@ -7,6 +7,7 @@
 //! root/snapshots/{instance}/                 taken before upgrades
 //! root/aside/{instance}/{label}-{ordinal}/   data in quarantine: no member starts from it any more
 //! root/replaced/{instance}/{token}/          what a restore replaced, by ordinal
+//! root/members/{instance}/{ordinal}/.kept/   aside/ and replaced/, if the member is on another file system
 //! root/endpoint/                             routes/ status.json lock log/ process.json
 //! ```
 //!
@@ -27,6 +28,7 @@ mod folder;
 mod handle;
 mod heartbeat;
 mod identity;
+mod kept;
 mod launcher;
 mod logs;
 mod member;

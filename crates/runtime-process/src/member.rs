@@ -27,7 +27,7 @@ use super::{
     certificates::ParsedCertificates,
     cgroup::{Cgroups, Limits},
     changes::Changes,
-    files, logs, quarantine, replace,
+    files, kept, logs, quarantine, replace,
     supervised::Supervised,
 };
 use cetcd_runtime::{Error, Fingerprint, MemberView};
@@ -219,6 +219,13 @@ impl Member {
         blocking(move || replace::prepare(&dir)).await.map_err(failed)
     }
 
+    /// Removes its staged data. The caller holds `gone`.
+    pub async fn drop_staged(&self) -> Result<(), Error> {
+        let dir = self.dir().to_owned();
+        let failed = Error::io(format!("remove the staged data in {}", dir.display()));
+        blocking(move || replace::discard(&dir)).await.map_err(failed)
+    }
+
     /// Puts what was made there in the place of its data, which goes to `quarantined`. The caller holds `gone`.
     pub async fn replace_data(&self, quarantined: PathBuf, token: &str) -> Result<(), Error> {
         if self.process.pid().is_some() {
@@ -229,7 +236,8 @@ impl Member {
         self.process.forget();
         let (dir, ordinal, token) = (self.dir().to_owned(), self.ordinal, token.to_owned());
         let failed = Error::io(format!("replace the data of {} in {}", self.name, dir.display()));
-        blocking(move || replace::swap(&dir, &quarantined, ordinal, &token)).await.map_err(failed)
+        let swap = move || kept::put(&dir, kept::REPLACED, &quarantined, |to| replace::swap(&dir, to, ordinal, &token));
+        blocking(swap).await.map_err(failed)
     }
 
     /// Ends its process. The caller holds `gone`.
@@ -263,11 +271,17 @@ impl Member {
         let failed = Error::io(format!("remove {}", dir.display()));
         blocking(move || {
             cgroups.remove(&limits)?;
+            if kept::exists(&dir) {
+                return kept::vacate(&dir);
+            }
             // Renamed first: what a crash leaves half removed is never taken for a member.
             let Some(parent) = dir.parent() else { return Ok(()) };
             let quarantined = parent.join(format!("{REMOVING}{ordinal}"));
             files::remove_tree(&quarantined)?;
-            files::absent_is_fine(std::fs::rename(&dir, &quarantined))?;
+            match std::fs::rename(&dir, &quarantined) {
+                Err(error) if error.kind() == io::ErrorKind::ResourceBusy => return kept::vacate(&dir),
+                renamed => files::absent_is_fine(renamed)?,
+            }
             files::remove_tree(&quarantined)?;
             files::remove_empty_dir(parent)
         })
@@ -282,7 +296,14 @@ impl Member {
         }
         let (data, name) = (paths(self.dir()).data, format!("{label}-{}", self.ordinal));
         let failed = Error::io(format!("move {} to {}", data.display(), folder.display()));
-        blocking(move || quarantine::put(&data, &folder, &name)).await.map_err(failed)
+        let dir = self.dir().to_owned();
+        blocking(move || {
+            kept::put(&dir, kept::QUARANTINED, &folder, |to| quarantine::put(&data, to, &name))?;
+            // A member that missed a restore may have staged data too.
+            replace::discard(&dir)
+        })
+        .await
+        .map_err(failed)
     }
 
     /// One observation of it. `revision` is what it would be started with now.

@@ -23,9 +23,9 @@ use super::{
     cgroup::Cgroups,
     changes::Changes,
     disks::{Place, measure},
-    files, logs,
+    files, kept, logs,
     member::{self, Member, Tools, blocking},
-    members_dir, quarantine, spawn,
+    members_dir, quarantine, replace, spawn,
 };
 use cetcd_runtime::{Error, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
 
@@ -90,6 +90,10 @@ impl ProcessMembers {
     /// Where data of members is kept that no member starts from any more.
     fn quarantine_dir(&self, instance: &InstanceId) -> PathBuf {
         quarantine::folder(&self.options.root, instance)
+    }
+
+    fn instance_dir(&self, instance: &InstanceId) -> PathBuf {
+        self.members_dir().join(instance.as_str())
     }
 
     pub(super) fn members_dir(&self) -> PathBuf {
@@ -200,7 +204,13 @@ impl Members for ProcessMembers {
     async fn drop_quarantined(&self, instance: &InstanceId, name: &str) -> Result<(), Error> {
         let (folder, name) = (self.quarantine_dir(instance), name.to_owned());
         let failed = Error::io(format!("remove {name} from {}", folder.display()));
-        blocking(move || quarantine::remove(&folder, &name)).await.map_err(failed)
+        let of = self.instance_dir(instance);
+        blocking(move || {
+            quarantine::remove(&folder, &name)?;
+            kept::folders(&of, kept::QUARANTINED)?.iter().try_for_each(|folder| quarantine::remove(folder, &name))
+        })
+        .await
+        .map_err(failed)
     }
 
     async fn make_data(&self, instance: &InstanceId, from: &PlainSnapshot, members: &[NewData]) -> Result<(), Error> {
@@ -209,6 +219,9 @@ impl Members for ProcessMembers {
             let (name, data) = (instance.member_name(new.ordinal), self.make_room(instance, new.ordinal).await?);
             to_make.push(MemberToMake { name, new: new.clone(), data });
         }
+        let (file, of) = (from.file.clone(), self.instance_dir(instance));
+        let dirs: Vec<PathBuf> = members.iter().map(|new| of.join(new.ordinal.to_string())).collect();
+        blocking(move || replace::check_space(&file, &dirs)).await.map_err(Error::of_space_check)?;
         let made = self.launcher.make_data(from, to_make).await;
         made.map_err(|error| Error::Data { instance: instance.clone(), reason: error.to_string() })
     }
@@ -223,10 +236,23 @@ impl Members for ProcessMembers {
         }
     }
 
+    async fn drop_staged(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        let Some(member) = self.members().get(&(instance.clone(), ordinal)).cloned() else { return Ok(()) };
+        let _changing = member.gone.lock().await;
+        member.drop_staged().await
+    }
+
     async fn drop_replaced(&self, instance: &InstanceId) -> Result<(), Error> {
         let dir = self.replaced_dir(instance);
         let failed = Error::io(format!("remove {}", dir.display()));
-        blocking(move || files::remove_tree(&dir)).await.map_err(failed)
+        let of = self.instance_dir(instance);
+        blocking(move || {
+            files::remove_tree(&dir)?;
+            let folders = kept::folders(&of, kept::REPLACED)?;
+            folders.iter().filter(|folder| folder.exists()).try_for_each(|folder| files::remove_tree(folder))
+        })
+        .await
+        .map_err(failed)
     }
 
     async fn observe(&self, instance: &InstanceId) -> Result<MembersView, Error> {
@@ -236,7 +262,8 @@ impl Members for ProcessMembers {
             members.push(member.view(self.launcher.revision()).await);
         }
         let (folder, root) = (self.quarantine_dir(instance), self.options.root.clone());
-        let quarantine = blocking(move || Ok(quarantine::kept(&folder, &root))).await;
+        let of = self.instance_dir(instance);
+        let quarantine = blocking(move || Ok(quarantine::all_kept(&folder, &root, &of))).await;
         let quarantine = quarantine.map_err(Error::io("read the quarantine"))?;
         Ok(MembersView { members, unlisted, quarantine })
     }
@@ -248,7 +275,10 @@ impl Members for ProcessMembers {
             let failed = Error::io(format!("remove {}", dir.display()));
             blocking(move || files::remove_tree(&dir)).await.map_err(failed)?;
         }
-        self.drop_replaced(instance).await
+        self.drop_replaced(instance).await?;
+        let of = self.instance_dir(instance);
+        let failed = Error::io(format!("remove {}", of.display()));
+        blocking(move || kept::forget(&of)).await.map_err(failed)
     }
 
     async fn disks(&self) -> Result<Vec<Disk>, Error> {

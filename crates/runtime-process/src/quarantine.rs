@@ -8,7 +8,7 @@ use std::{
 
 use cetcd_core::{InstanceId, disk::Room, quarantine::QuarantineFolder};
 
-use super::files;
+use super::{files, kept};
 
 /// Where the copies of an instance are.
 pub fn folder(root: &Path, instance: &InstanceId) -> PathBuf {
@@ -45,6 +45,17 @@ pub fn kept(folder: &Path, root: &Path) -> QuarantineFolder {
         names: files::names(folder).ok(),
         room: rustix::fs::statvfs(root).ok().as_ref().map(measured),
     }
+}
+
+/// Like [`kept()`], with the copies that members in the instance's directory `of` keep on other file systems.
+pub fn all_kept(folder: &Path, root: &Path, of: &Path) -> QuarantineFolder {
+    let mut all = kept(folder, root);
+    let Ok(others) = kept::folders(of, kept::QUARANTINED) else { return QuarantineFolder { names: None, ..all } };
+    for other in others.iter().filter(|other| other.exists()).map(|other| kept(other, other)) {
+        let names = all.names.zip(other.names.clone()).map(|(first, second)| [first, second].concat());
+        all = QuarantineFolder { names, ..other };
+    }
+    all
 }
 
 /// Removes one copy; none is fine.

@@ -3,10 +3,11 @@
 use std::{
     fs::{self, File},
     io,
+    os::unix::fs::MetadataExt,
     path::{Path, PathBuf},
 };
 
-use cetcd_host::files::write_atomically;
+use cetcd_host::files::{require_room, write_atomically};
 
 use super::files;
 
@@ -20,15 +21,36 @@ const HALF_MADE: &str = ".restoring-";
 /// does not know there.
 const MADE_BY: &str = "restored-by";
 
-/// Makes room beside the data in `dir` for new data; answers its path, at which nothing is.
+/// The space that a member needs besides its database: etcd preallocates two WAL segments.
+const WAL_BYTES: u64 = 2 * 64_000_000;
+
+/// Returns an unused path for new data beside the data in `dir`.
 pub fn prepare(dir: &Path) -> io::Result<PathBuf> {
     files::make_dir(dir)?;
-    let making = dir.join(MAKING);
-    files::remove_tree(&making)?;
-    for name in files::names(dir)?.iter().filter(|name| name.starts_with(HALF_MADE)) {
-        files::remove_tree(&dir.join(name))?;
+    let device = fs::metadata(dir)?.dev();
+    if fs::symlink_metadata(dir.join("data")).is_ok_and(|data| data.is_dir() && data.dev() != device) {
+        return Err(io::Error::other("`data` is a mount point and cannot be swapped; mount its parent instead"));
     }
-    Ok(making)
+    discard(dir)?;
+    Ok(dir.join(MAKING))
+}
+
+/// Removes the staged data in `dir`, also if it is unfinished.
+pub fn discard(dir: &Path) -> io::Result<()> {
+    let names = files::names(dir)?;
+    let mut staged = names.iter().filter(|name| *name == MAKING || name.starts_with(HALF_MADE));
+    staged.try_for_each(|name| files::remove_tree(&dir.join(name)))
+}
+
+/// Checks that each file system has room for all of the members in `dirs` that are on it.
+pub fn check_space(snapshot: &Path, dirs: &[PathBuf]) -> io::Result<()> {
+    let each = fs::metadata(snapshot)?.len().saturating_add(WAL_BYTES);
+    let devices: Vec<u64> = dirs.iter().map(|dir| Ok(fs::metadata(dir)?.dev())).collect::<io::Result<_>>()?;
+    for (dir, device) in dirs.iter().zip(&devices) {
+        let members = devices.iter().filter(|other| *other == device).count();
+        require_room(dir, each.saturating_mul(members as u64))?;
+    }
+    Ok(())
 }
 
 /// Puts what was made in `dir` in the place of the data there, which goes to a folder within `quarantined`. Whichever of

@@ -69,6 +69,12 @@ pub enum Error {
         /// What the tool said, or why there is none.
         reason: String,
     },
+    /// A disk is too small for the data of a restore.
+    #[error("{reason}")]
+    NoSpace {
+        /// The directory, and the needed and free space.
+        reason: String,
+    },
     /// A version of etcd could not be brought to where members run.
     #[error("{reason}")]
     Software {
@@ -118,6 +124,14 @@ impl Error {
     pub fn io(doing: impl Into<String>) -> impl FnOnce(std::io::Error) -> Self {
         let doing = doing.into();
         move |source| Self::Io { doing, source: source.into() }
+    }
+
+    /// Wraps the error of a check for free space.
+    pub fn of_space_check(error: std::io::Error) -> Self {
+        match error.kind() {
+            std::io::ErrorKind::StorageFull => Self::NoSpace { reason: error.to_string() },
+            _ => Self::io("check the free disk space")(error),
+        }
     }
 
     /// Whether the same call may succeed later without anything being changed by a person.

@@ -67,12 +67,16 @@ pub trait Members: Send + Sync + 'static {
     async fn drop_quarantined(&self, instance: &InstanceId, name: &str) -> Result<(), Error>;
 
     /// Makes new data of a snapshot for all of `members`, beside the data that they have, with the tools of the snapshot's
-    /// version. What an earlier try made there is removed. The snapshot's file is used up, whatever comes of it.
+    /// version. What an earlier try made there is removed. The members may be running, so the data is built only if
+    /// their disks have room for it. The snapshot's file may be consumed even if this fails.
     async fn make_data(&self, instance: &InstanceId, from: &PlainSnapshot, members: &[NewData]) -> Result<(), Error>;
 
     /// Puts what [`make_data`](Self::make_data) made in the place of the member's data, unless that is of the cluster
     /// `token` already. What was there is kept, and the member counts as never started. Refused while its process runs.
     async fn swap_data(&self, instance: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error>;
+
+    /// Removes the data that [`make_data`](Self::make_data) staged for the member.
+    async fn drop_staged(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error>;
 
     /// Removes what [`swap_data`](Self::swap_data) kept of the instance.
     async fn drop_replaced(&self, instance: &InstanceId) -> Result<(), Error>;

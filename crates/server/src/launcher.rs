@@ -121,7 +121,11 @@ impl Launcher for HostSoftware {
         };
         let members: Vec<RestoredMember> = members.into_iter().map(restored).collect();
         let bump = tool.bumps().then_some(from.raise_by);
-        tool.restore_all(&from.file, &members, bump).await.map_err(|error| LaunchError::Restore(error.into()))
+        tool.restore_all(&from.file, &members, bump).await.map_err(|error| LaunchError::Restore(error.into()))?;
+        // The WAL and the database of each member must be readable before the old cluster is stopped.
+        let check = move || members.iter().try_for_each(|member| offline::read(&member.data_dir).map(drop));
+        let checked = tokio::task::spawn_blocking(check).await.map_err(io::Error::from).flatten();
+        checked.map_err(|error| LaunchError::Restore(error.into()))
     }
 }
 

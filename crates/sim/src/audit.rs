@@ -164,13 +164,21 @@ impl Audit {
                     "the cluster ID",
                     before.cluster_id.is_none()
                         || before.cluster_id == next.cluster_id
-                        || next.restore.under_way().is_some(),
+                        || next.restore.under_way().is_some_and(|begun| begun.committed),
                 ),
                 kept(
                     "the token",
                     before.cluster_token.is_empty()
                         || before.cluster_token == next.cluster_token
-                        || next.restore.under_way().is_some(),
+                        || next.restore.under_way().is_some_and(|begun| begun.committed),
+                ),
+                kept(
+                    "the commit of a restore",
+                    before
+                        .restore
+                        .under_way()
+                        .zip(next.restore.under_way())
+                        .is_none_or(|(before, next)| before.id != next.id || !before.committed || next.committed),
                 ),
                 kept("the endpoint's address", before.endpoint.is_none() || before.endpoint == next.endpoint),
                 kept(

@@ -140,7 +140,9 @@ impl State {
             match task.kind {
                 TaskKind::UpgradeInstance | TaskKind::CreateSnapshot => true,
                 _ if facts.clone().any(is_replaced) => true,
-                TaskKind::RestoreRemoteSnapshot => facts.any(|fact| matches!(fact, Fact::RestoreRefused { .. })),
+                TaskKind::RestoreRemoteSnapshot => {
+                    facts.any(|fact| matches!(fact, Fact::RestoreRefused { .. } | Fact::Cancelled))
+                }
                 _ => facts.any(|fact| *fact == Fact::Cancelled),
             }
         };

@@ -283,6 +283,12 @@ impl State {
         status.restore_under_way(instance).is_some()
     }
 
+    /// Whether a restore has passed its point of no return.
+    pub fn is_replacing(&self, id: &InstanceId) -> bool {
+        let begun = self.audit.status.get(id).and_then(|status| status.restore.under_way());
+        self.is_restoring(id) && begun.is_some_and(|begun| begun.committed)
+    }
+
     /// Whether the instance has a learner that the list calls a voter, and an older store that does not know it for one.
     pub fn is_misled(&self, id: &InstanceId) -> bool {
         let cluster = self.host.clusters.get(id).filter(|_| self.outdated.contains(id));

@@ -1,9 +1,13 @@
-"""When the disk itself stood still: a client that waited then did not wait for the service."""
+"""Disks: detecting their stalls, which are not the service's fault, and mounting small ones."""
 
+import ctypes
 import os
+import shutil
+import subprocess
 import threading
 import time
 
+CLONE_NEWNS = 0x20000
 SLOW = 0.03  # seconds for a few bytes
 
 
@@ -32,3 +36,17 @@ class Disk(threading.Thread):
     def end(self):
         self.over.set()
         self.join()
+
+
+def mount(folder, size):
+    """Mounts a file system that only this process and its later children see. Returns False without the privilege."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
+        return False
+    subprocess.run(["mount", "--make-rslave", "/"], check=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=0700", "small", folder], check=True)
+    return True
+
+
+def leave_free(folder, free):
+    """Resizes a file system from `mount` so that `free` bytes are left."""
+    subprocess.run(["mount", "-o", f"remount,size={shutil.disk_usage(folder).used + free}", folder], check=True)

@@ -87,6 +87,10 @@ impl Members for Remote {
         self.call(Call::SwapData { instance: instance.clone(), ordinal, token: token.to_owned() }).await
     }
 
+    async fn drop_staged(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        self.call(Call::DropStaged { instance: instance.clone(), ordinal }).await
+    }
+
     async fn drop_replaced(&self, instance: &InstanceId) -> Result<(), Error> {
         self.call(Call::DropReplaced { instance: instance.clone() }).await
     }

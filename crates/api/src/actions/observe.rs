@@ -83,7 +83,8 @@ action! {
 
 action! {
     /// Cancels a change that is in progress, such as a blocked one, and returns the instance to its previous
-    /// configuration. Tasks that create or delete an instance, replace its data or rotate its CA cannot be cancelled.
+    /// configuration. A restore in place can be cancelled until it starts to replace the data. Tasks that create, recover or
+    /// delete an instance or rotate its CA cannot be cancelled.
     changes CancelEtcdTask in "etcd" {
         access: Write on Each,
         extension: true,

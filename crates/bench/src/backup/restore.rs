@@ -1,15 +1,16 @@
-//! A snapshot restored into a new instance of one member until it can be read, against the same by hand.
+//! Restores compared with the same by hand: into a new instance of one member, and in place for the clients' downtime.
 
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use serde_json::json;
 
 use super::{Saved, Subject, data::FIRST_KEY};
 use crate::{
     Bench, by_hand,
-    etcd::first_read,
+    etcd::{client, first_read},
     figures::{median, spread_seconds},
-    instance::Instance,
+    instance::{Instance, until},
     processes::Process,
     report::{Row, Section, Target},
 };
@@ -50,7 +51,58 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     section.sample("restore_seconds", &ours);
     section.sample("by_hand_restore_seconds", &theirs);
     section.sample("by_hand_restore_tool_seconds", &tool);
+    compare_downtime(bench, section, subject, saved).await
+}
+
+/// Compares how long clients are down. By hand, the cluster is stopped before `etcdutl` runs for each of its members.
+async fn compare_downtime(bench: &Bench, section: &mut Section, subject: &Subject<'_>, saved: &Saved) -> Result<()> {
+    let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    for round in 1..=subject.rounds {
+        let down = downtime(subject, saved).await?;
+        let (by_hand, _) = time_by_hand(subject, saved, &subject.instance.members(subject.server), round).await?;
+        bench.say(&format!(
+            "backup, restore in place, turn {round} of {}: down for {down:.2} s, by hand {by_hand:.2} s",
+            subject.rounds
+        ));
+        ours.push(down);
+        theirs.push(by_hand);
+    }
+    let measure = format!("restore in place, client downtime, 3 members, median of {}", subject.rounds);
+    let row = Row::new(measure, spread_seconds(&ours)).against(format!("by hand {}", spread_seconds(&theirs)));
+    let ratio = median(&ours) / median(&theirs);
+    // The target is for 1 GB. With little data, starting the members takes most of the time.
+    section.rows.push(if bench.quick { row.ratio(ratio) } else { row.ratio_to_hold(ratio, Target::AtMost(0.7)) });
+    section.sample("in_place_downtime_seconds", &ours);
+    section.sample("by_hand_downtime_seconds", &theirs);
     Ok(())
+}
+
+/// Restores in place. Returns the seconds between the last read from the old cluster and the first from the new one.
+async fn downtime(subject: &Subject<'_>, saved: &Saved) -> Result<f64> {
+    let (api, instance) = (&subject.server.api, subject.instance);
+    let mut reader = client(instance.endpoint, &instance.credentials).await?;
+    let old = reader.get(FIRST_KEY, None).await?.header().context("a response without a header")?.cluster_id();
+    // The safety backup is taken before the downtime, and would only make the run longer.
+    let request = json!({ "InstanceId": instance.id, "SnapshotName": saved.snapshot, "SkipBackup": true });
+    api.call("RestoreEtcdSnapshot", &request).await?;
+    let mut last_read = Instant::now();
+    let down = until("a read from the restored cluster", async || {
+        match reader.get(FIRST_KEY, None).await {
+            Ok(read) if read.header().is_some_and(|header| header.cluster_id() != old) => {
+                return Ok(Some(last_read.elapsed()));
+            }
+            Ok(_) => last_read = Instant::now(),
+            Err(_) => reader = client(instance.endpoint, &instance.credentials).await?,
+        }
+        Ok(None)
+    })
+    .await?;
+    until("the end of the restore in place", async || {
+        let answer = api.call("DescribeEtcdInstances", &json!({ "InstanceIds": [instance.id] })).await?;
+        Ok((answer["Etcds"][0]["Status"] == "running").then_some(()))
+    })
+    .await?;
+    Ok(down.as_secs_f64())
 }
 
 /// Seconds from the request to the first read, and the members' processes, which are gone by then.
@@ -67,13 +119,17 @@ async fn restore(subject: &Subject<'_>, saved: &Saved) -> Result<(f64, Vec<Proce
 async fn time_by_hand(subject: &Subject<'_>, saved: &Saved, members: &[Process], round: usize) -> Result<(f64, f64)> {
     let dir = subject.file(&format!("restored-{round}"));
     let mut prepared = by_hand::prepare(members, &dir)?;
-    let flag = |name: &str| {
-        let value = prepared.flag(0, name).with_context(|| format!("a restored member without --{name}"))?;
+    let flag = |ordinal: usize, name: &str| {
+        let value = prepared.flag(ordinal, name).with_context(|| format!("a restored member without --{name}"))?;
         Ok(format!("--{name}={value}"))
     };
-    let flags: Vec<String> = COMMON.into_iter().map(flag).collect::<Result<_>>()?;
+    let flags_of = |ordinal| COMMON.into_iter().map(|name| flag(ordinal, name)).collect::<Result<Vec<String>>>();
+    let flags: Vec<_> = (0..members.len()).map(flags_of).collect::<Result<_>>()?;
     let began = Instant::now();
-    let tool = subject.tools.restore(&saved.file, &flags, &dir).await?;
+    let mut tool = 0.0;
+    for flags in &flags {
+        tool += subject.tools.restore(&saved.file, flags, &dir).await?;
+    }
     let running = prepared.start()?;
     first_read(prepared.addresses[0], &prepared.credentials, FIRST_KEY).await?;
     let seconds = began.elapsed().as_secs_f64();

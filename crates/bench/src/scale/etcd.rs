@@ -310,6 +310,10 @@ impl Backups for Storage {
         self.fetch(snapshot, restore).await.map(|()| PathBuf::new())
     }
 
+    async fn drop_fetched(&self, _: &str) -> Result<(), BackupError> {
+        Ok(())
+    }
+
     async fn test_restore(
         &self,
         _: &Snapshot,

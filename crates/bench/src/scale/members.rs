@@ -232,6 +232,10 @@ impl cetcd_runtime::Members for Members {
         Ok(())
     }
 
+    async fn drop_staged(&self, _: &InstanceId, _: u32) -> Result<(), Error> {
+        Ok(())
+    }
+
     async fn drop_replaced(&self, _: &InstanceId) -> Result<(), Error> {
         Ok(())
     }

@@ -2,13 +2,14 @@
 
 use cetcd_core::{action::Action, status::UpgradeSnapshot};
 
-use super::{Subject, maintenance};
+use super::{Subject, maintenance, staging};
 use crate::{Error, Result, World};
 
 /// The result of a job that succeeded.
 pub(crate) enum Output {
     /// The next observation shows the result.
     Nothing,
+    Restore(staging::Done),
     UpgradeSnapshot(UpgradeSnapshot),
     Compacted {
         revision: i64,
@@ -30,6 +31,9 @@ pub(crate) async fn begin(world: &World, subject: &Subject<'_>, action: &Action)
 /// Does the slow work in the background. It can be dropped at any await point.
 pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -> Result<Output> {
     match action {
+        Action::FetchSnapshot => staging::fetch(world, subject).await.map(Output::Restore),
+        Action::BackUpReplaced => staging::back_up(world, subject).await.map(Output::Restore),
+        Action::StageRestore { ordinals } => staging::stage(world, subject, ordinals).await.map(Output::Restore),
         Action::InstallVersion => install(world, subject).await,
         Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
         Action::Compact => maintenance::compact(world, subject).await,
@@ -46,6 +50,10 @@ pub(crate) async fn finish(
     result: Result<&Output, &Error>,
 ) -> Result<()> {
     match (result, action) {
+        (Ok(Output::Restore(done)), _) => staging::note_success(world, subject, done).await,
+        (Err(error), Action::FetchSnapshot | Action::StageRestore { .. }) => {
+            staging::note_failure(world, subject, error).await
+        }
         (Ok(Output::UpgradeSnapshot(snapshot)), _) => maintenance::note_snapshot(world, subject, snapshot).await,
         (Ok(Output::Compacted { revision }), _) => maintenance::note_compaction(world, subject, *revision).await,
         (Ok(Output::Defragmented { ordinal, seconds }), _) => {

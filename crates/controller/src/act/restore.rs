@@ -4,22 +4,21 @@ use std::collections::BTreeSet;
 
 use cetcd_backup::restore::DEFAULT_BUMP;
 use cetcd_core::{
-    EtcdVersion, Instance,
-    backup::{Origin, Outline, RestoreTestReport, Snapshot, SnapshotState},
+    Instance,
+    backup::{Outline, RestoreTestReport, Snapshot, SnapshotState},
     instance::Restore,
-    plan::restore::next_try,
+    plan::restore::{left_behind, next_try, serving_restored},
     reason::{Fact, Reason},
-    recovery::QuorumState,
-    status::{Replaced, RestoreState, Restored, Restoring, Status},
+    status::{Preparation, Replaced, RestoreState, Restored, Restoring, Status},
     task::TaskKind,
 };
-use cetcd_runtime::{NewData, PlainSnapshot};
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},
 };
+use futures::future::try_join_all;
 
-use super::{Subject, maintenance::snapshot_for_change, required, settled, write_status};
+use super::{Subject, required, settled, staging, write_status};
 use crate::{
     Error, Result, World,
     backups::{BackupError, Cause},
@@ -27,12 +26,12 @@ use crate::{
 };
 
 /// The restore that the plan means.
-fn wanted<'a>(subject: &Subject<'a>) -> Result<&'a Restore> {
+pub(super) fn wanted<'a>(subject: &Subject<'a>) -> Result<&'a Restore> {
     required(subject.status.value.restore_under_way(&subject.instance.value), "the restore")
 }
 
 /// What was recorded when it began.
-fn begun<'a>(subject: &Subject<'a>) -> Result<&'a Restoring> {
+pub(super) fn begun<'a>(subject: &Subject<'a>) -> Result<&'a Restoring> {
     required(subject.status.value.restore.under_way(), "the restore's record")
 }
 
@@ -59,10 +58,13 @@ pub(super) async fn release(
     Ok(txn.when(Compare::mod_revision(key, revision)).then(records::put_snapshot(&snapshot)))
 }
 
-/// Releases the snapshot of a restore that had begun when another restore replaced it.
+/// Removes the files and releases the snapshot of a restore that had begun when it was cancelled or replaced.
 pub(super) async fn release_replaced(world: &World, subject: &Subject<'_>) -> Result<()> {
     let wanted = subject.instance.value.spec.requests.restore.as_ref().map(|restore| &restore.id);
     let replaced = subject.status.value.restore.under_way().filter(|begun| Some(&begun.id) != wanted);
+    if let Some(replaced) = replaced {
+        staging::remove_files(world, subject, &replaced.id).await;
+    }
     let Some(Restoring { id, snapshot: Some(held), .. }) = replaced else { return Ok(()) };
     let key = records::snapshot_key(&held.instance, &held.name);
     let Some(Record { value: mut snapshot, revision }) = records::get::<Snapshot>(world.store.as_ref(), &key).await?
@@ -90,7 +92,7 @@ pub(super) async fn leave_outline(world: &World, instance: &Instance) -> Result<
 }
 
 /// What is restored: as it was when that began, whatever has the name now.
-async fn snapshot(world: &World, subject: &Subject<'_>) -> Result<Snapshot> {
+pub(super) async fn snapshot(world: &World, subject: &Subject<'_>) -> Result<Snapshot> {
     if let Some(snapshot) = &begun(subject)?.snapshot {
         return Ok(Snapshot::clone(snapshot));
     }
@@ -101,7 +103,7 @@ async fn snapshot(world: &World, subject: &Subject<'_>) -> Result<Snapshot> {
 
 /// The highest revision that clients are known to have seen of the instance, or of the one that the snapshot is of. Members
 /// may be dead, so what was recorded counts too.
-async fn highest_seen(world: &World, subject: &Subject<'_>, restore: &Restore) -> Result<i64> {
+pub(super) async fn highest_seen(world: &World, subject: &Subject<'_>, restore: &Restore) -> Result<i64> {
     let (store, id) = (world.store.as_ref(), &subject.instance.value.id);
     let mut seen = vec![subject.status.value.revision];
     for of in BTreeSet::from([id, &restore.source]) {
@@ -123,14 +125,14 @@ async fn highest_seen(world: &World, subject: &Subject<'_>, restore: &Restore) -
 }
 
 /// The highest Raft index of the members that respond; 0 if none does.
-async fn highest_raft_index(world: &World, subject: &Subject<'_>) -> u64 {
+pub(super) async fn highest_raft_index(world: &World, subject: &Subject<'_>) -> u64 {
     let targets = subject.targets();
     let statuses = futures::future::join_all(targets.iter().map(|target| world.admin.status(target))).await;
     statuses.into_iter().flatten().map(|status| status.raft_index).max().unwrap_or_default()
 }
 
 /// The revision that the keys begin with which a restore makes.
-fn beginning(restoring: &Restoring) -> i64 {
+pub(super) fn beginning(restoring: &Restoring) -> i64 {
     let contents = restoring.snapshot.as_ref().and_then(|snapshot| snapshot.contents.as_ref());
     let held = contents.map_or(0, |contents| contents.revision);
     restoring.above.max(held).saturating_add_unsigned(DEFAULT_BUMP)
@@ -146,6 +148,7 @@ async fn begin_again(world: &World, subject: &Subject<'_>, begun: &Restoring) ->
         token: format!("{first}.{times}"),
         above: beginning(begun),
         cluster_id: None,
+        preparation: Preparation::default(),
         again: Some(Replaced { times, last: world.clock.now() }),
         ..begun.clone()
     };
@@ -176,12 +179,11 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         raft_index: Restoring::first_raft_index(world.clock.now(), highest_raft_index(world, subject).await),
         // A new one, so that members of the old cluster and of the new never take each other for their own.
         token: format!("{id}-{}", world.entropy.lowercase_alphanumeric(12)),
-        backed_up: false,
+        committed: false,
+        preparation: Preparation { has_served: !subject.targets().is_empty(), ..Preparation::default() },
         cluster_id: None,
         again: None,
     });
-    // What is restored needs no recovery any more: one that went on would take the new cluster apart.
-    status.quorum = QuorumState::Held;
     snapshot.hold_for(&restore.id, world.clock.now());
     let txn = Txn::new()
         .when(Compare::mod_revision(records::status_key(id), subject.status.revision))
@@ -191,36 +193,14 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     settled(world.store.txn(txn).await?.succeeded, "the status")
 }
 
-/// Brings the snapshot and checks every bit that is stored of it, while the cluster still serves. One that is damaged is
-/// refused, and the instance goes on as it was. Then takes a snapshot of what is replaced. Where no member serves there
-/// is none to be had: what the members have is kept as it is.
-pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<()> {
-    let restore = wanted(subject)?;
-    let chosen = snapshot(world, subject).await?;
-    match world.backups.fetch(&chosen, &restore.id).await {
-        Err(error) if error.cause != Cause::Passing => return refuse(world, subject, restore, &error).await,
-        fetched => fetched?,
-    }
-    let serves = subject.observed.members.iter().any(|member| member.serving().is_some());
-    if subject.status.value.cluster_id.is_some() && !restore.skip_backup && serves {
-        let origin = Origin::BeforeRestore { restore: restore.id.clone() };
-        snapshot_for_change(world, subject, origin).await?;
-    } else {
-        tracing::info!(instance = %subject.instance.value.id, serves, "the data that the restore replaces is kept on disk, but is not backed up");
-    }
-    let mut status = subject.status.value.clone();
-    let restoring = required(status.restore.under_way_mut(), "the restore's record")?;
-    restoring.backed_up = true;
-    write_status(world, subject, &status).await
-}
-
 /// Ends a restore before it touched anything, since its snapshot is damaged or gone: its task fails, and a damaged one is
 /// known for what it is. A new instance has nothing to go on with: it goes on to fail until its owner deletes it.
-async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: &BackupError) -> Result<()> {
+pub(super) async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: &BackupError) -> Result<()> {
     let id = &subject.instance.value.id;
     let now = world.clock.now();
     let refusal = Reason::from(Fact::RestoreRefused { error: error.to_string() });
     tracing::error!(instance = %id, snapshot = restore.snapshot, %error, "refused a restore");
+    staging::remove_files(world, subject, &restore.id).await;
     let mut status = subject.status.value.clone();
     if status.cluster_id.is_some() {
         status.restore = RestoreState::Refused(restore.id.clone());
@@ -238,7 +218,7 @@ async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: 
         if error.cause == Cause::Damaged {
             snapshot.restore_test =
                 Some(RestoreTestReport { at: now, passed: false, message: error.to_string(), millis: 0 });
-        } else if snapshot.is_stored() && snapshot.trouble.is_none() {
+        } else if error.cause != Cause::Refused && snapshot.is_stored() && snapshot.trouble.is_none() {
             // Wakes the backup controller, whose test finds out whether the snapshot is missing or unreadable.
             snapshot.test_wanted = true;
         }
@@ -251,50 +231,6 @@ async fn refuse(world: &World, subject: &Subject<'_>, restore: &Restore, error: 
     Err(BackupError { reason: refusal.english(), cause: error.cause }.into())
 }
 
-/// Makes the members' data beside theirs, all of it, and only then swaps.
-pub(super) async fn restore_members(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<()> {
-    let (instance, status) = (&subject.instance.value, &subject.status.value);
-    let (restore, begun) = (wanted(subject)?, begun(subject)?);
-    let snapshot = snapshot(world, subject).await?;
-    let version: EtcdVersion = status.version(&instance.spec).clone();
-    world.software.ensure(&version).await?;
-    // All of them, also those that lack their data now: they are the new cluster's founders.
-    let initial_cluster = status.initial_cluster(&instance.id, |_| true);
-    let new_data = |ordinal: &u32| {
-        let record = required(status.member(*ordinal), &instance.id.member_name(*ordinal))?;
-        let (initial_cluster, token) = (initial_cluster.clone(), begun.token.clone());
-        Ok(NewData {
-            ordinal: *ordinal,
-            peer_url: record.peer_url(),
-            initial_cluster,
-            token,
-            raft_index: begun.raft_index,
-        })
-    };
-    let members: Vec<NewData> = ordinals.iter().map(new_data).collect::<Result<_>>()?;
-    let since = world.clock.now();
-    let file = match world.backups.fetched(&snapshot, &restore.id).await {
-        // It was whole when it was fetched. Where no member's data was replaced yet there is still a way back.
-        Err(error) if error.cause != Cause::Passing && !replaced_any(subject, begun) => {
-            return refuse(world, subject, restore, &error).await;
-        }
-        file => file?,
-    };
-    let held = snapshot.contents.as_ref().map_or(0, |contents| contents.revision);
-    let raise_by = DEFAULT_BUMP + u64::try_from(begun.above.saturating_sub(held)).unwrap_or(0);
-    world.members.make_data(&instance.id, &PlainSnapshot { file, version, raise_by }, &members).await?;
-    for ordinal in ordinals {
-        world.members.swap_data(&instance.id, *ordinal, &begun.token).await?;
-    }
-    let seconds = world.clock.now().duration_since(since).as_secs_f64();
-    tracing::info!(instance = %instance.id, snapshot = snapshot.name, of = %snapshot.instance, seconds, "restored the members' data");
-    Ok(())
-}
-
-fn replaced_any(subject: &Subject<'_>, begun: &Restoring) -> bool {
-    begun.again.is_some() || subject.observed.members.iter().any(|member| begun.has_made(member.restored.as_deref()))
-}
-
 /// From here on the members are known as the new cluster's.
 pub(super) async fn latch(world: &World, subject: &Subject<'_>, cluster_id: u64) -> Result<()> {
     let mut status = subject.status.value.clone();
@@ -305,29 +241,27 @@ pub(super) async fn latch(world: &World, subject: &Subject<'_>, cluster_id: u64)
     write_status(world, subject, &status).await
 }
 
-/// Every member must have at least the snapshot's revision, and all of them the same keys at one revision. That must be
+/// The members that serve are a majority. Each must have at least the snapshot's revision, and all of them the same keys at one revision. That must be
 /// above all that clients have seen: a watch would miss what follows.
 pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     let restore = wanted(subject)?;
     let (above, snapshot) = (begun(subject)?.above, snapshot(world, subject).await?);
     let contents = required(snapshot.contents, "the summary of the snapshot's contents")?;
     let unfit = |reason: String| Error::RestoredOtherwise { snapshot: restore.snapshot.clone(), reason };
+    let serving = serving_restored(&subject.status.value, subject.observed, begun(subject)?);
+    let targets: Vec<_> = serving.iter().map(|ordinal| subject.target(*ordinal)).collect::<Result<_>>()?;
     let mut lowest = i64::MAX;
-    for member in &subject.status.value.members {
-        let revision = world.admin.status(&subject.target(member.ordinal)?).await?.revision;
-        if revision < contents.revision {
-            let (ordinal, wanted) = (member.ordinal, contents.revision);
+    for (ordinal, target) in serving.iter().zip(&targets) {
+        let (revision, wanted) = (world.admin.status(target).await?.revision, contents.revision);
+        if revision < wanted {
             return Err(unfit(format!("member {ordinal} is at revision {revision}, expected {wanted}")));
         }
         lowest = lowest.min(revision);
     }
-    let mut hashes = Vec::new();
-    // One alone has no other to be compared with, and reading all of its keys takes a second for each GB.
-    let compared: &[_] = if subject.status.value.members.len() > 1 { &subject.status.value.members } else { &[] };
-    for member in compared {
-        let hash = world.admin.hash_kv(&subject.target(member.ordinal)?, lowest).await?;
-        hashes.push((hash.compact_revision, hash.hash));
-    }
+    // Hashing takes a second for each GB while clients wait. So members hash in parallel, and a single member does not hash.
+    let compared: &[_] = if targets.len() > 1 { &targets } else { &[] };
+    let hashes = try_join_all(compared.iter().map(|target| world.admin.hash_kv(target, lowest))).await?;
+    let hashes: Vec<_> = hashes.iter().map(|hash| (hash.compact_revision, hash.hash)).collect();
     let may_begin = next_try(begun(subject)?) <= world.clock.now();
     if may_begin && hashes.windows(2).any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1) {
         return begin_again(world, subject, begun(subject)?).await;
@@ -345,7 +279,8 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     let id = &subject.instance.value.id;
     let mut status = subject.status.value.clone();
     status.restore = RestoreState::None;
-    status.restored = Some(Restored { id: restore.id.clone(), at: world.clock.now() });
+    let left_behind = left_behind(&status, subject.observed, begun(subject)?);
+    status.restored = Some(Restored { id: restore.id.clone(), at: world.clock.now(), left_behind });
     status.revision = status.revision.max(lowest);
     let txn = Txn::new()
         .when(Compare::mod_revision(records::status_key(id), subject.status.revision))

@@ -350,6 +350,11 @@ impl Backups for StoredBackups {
         make_private_dir(&self.restores()).await?;
         let unfinished = plain.with_extension("part");
         remove_file(&unfinished).await?;
+        let bytes = snapshot.contents.as_ref().map_or(0, |contents| contents.bytes);
+        cetcd_backup::restore::require_room(&self.restores(), bytes).map_err(|error| BackupError {
+            reason: format!("cannot download the snapshot: {error}"),
+            cause: Cause::Refused,
+        })?;
         let (instance, id) = (&snapshot.instance, object_id(snapshot)?);
         let progress = self.moving.begin(restore);
         let extracted = place.repository.extract(&key, instance, &id, &unfinished, &progress).await;
@@ -367,6 +372,12 @@ impl Backups for StoredBackups {
             self.fetch(snapshot, restore).await?;
         }
         Ok(plain)
+    }
+
+    async fn drop_fetched(&self, restore: &str) -> Result<(), BackupError> {
+        let plain = self.plain(restore);
+        remove_file(&plain.with_extension("part")).await?;
+        remove_file(&plain).await
     }
 
     async fn test_restore(

@@ -92,6 +92,10 @@ pub fn of_action(
         | Action::ReservePublicAddress
         | Action::FreePublicAddress
         | Action::CreateBackupPolicy
+        | Action::FetchSnapshot
+        | Action::StageRestore { .. }
+        | Action::CommitRestore
+        | Action::DiscardRestore
         | Action::LatchRestored { .. }
         | Action::RemoveEndpoint
         | Action::StopMembers { .. }

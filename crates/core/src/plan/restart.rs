@@ -11,7 +11,8 @@ pub const LONGEST_BACK_OFF: SignedDuration = SignedDuration::from_secs(60);
 /// [`super::membership`]'s. One whose data cannot be observed is not started either: it might begin without.
 pub(super) fn dead_members(inputs: &Inputs<'_>) -> Option<Plan> {
     let may_come_back = inputs.observed_members().filter(|(record, member)| {
-        may_be_listed(inputs, record) && member.data.is_present() && inputs.can_start(record)
+        let has_data = member.data.is_present() && !super::restore::is_left_behind(inputs.status, member);
+        may_be_listed(inputs, record) && has_data && inputs.can_start(record)
     });
     let (ordinals, _) = due(inputs, may_come_back);
     let because = inputs.why_down(&ordinals);

@@ -1,93 +1,209 @@
-//! A snapshot in the place of an instance's data: in place, or as the beginning of a new instance.
+//! Restores a snapshot, in place or into a new instance. See `docs/design/backups.md#restore`.
 //!
 //! ```text
-//!   hold the snapshot ─ back up what is replaced ─ close the endpoint ─ stop all ─ make the data ─ start all ─ latch ─ check
+//!   prepare:  hold the snapshot ─ download ─ safety backup ─ stage new data ─ commit
+//!   replace:  close the endpoint ─ stop ─ swap ─ start ─ latch ─ check
 //! ```
 //!
-//! Every step is seen in what is there, so that one that was cut off is done again. The data of members is replaced
-//! as often as it takes until the check has passed, and never after it: from then on clients may have written. Where what
-//! was made is found to be bad, the restore begins again: another token, and so another cluster. The
-//! endpoint is opened by the rules for a cluster in use, which follow.
+//! The old cluster serves and is repaired until the commit. After it, the data is rebuilt as often as needed until the check has
+//! passed, and never later, because clients may have written to it. The ordinary rules then open the endpoint.
 
 use jiff::{SignedDuration, Timestamp};
 
-use super::{Fact, Inputs, MemberRecord, Plan, corrupt, creation::prepare, restart, unresponsive};
+use super::{Fact, Inputs, MemberRecord, Plan, corrupt, creation, restart, unresponsive};
 use crate::{
     Instance, Status,
     action::Action,
+    instance::Restore,
     observed::{Observed, ObservedMember, Process},
-    status::Restoring,
+    quorum::quorum,
+    status::{Founder, Restoring},
 };
 
-/// The next step of the restore that is under way; `None` where none is.
+/// The steps that come before all repairs: everything after the commit, and the preparation if there is no cluster to repair.
 pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
-    let Inputs { instance, status, observed, now, .. } = *inputs;
-    let wanted = status.restore_under_way(instance)?;
-    let begun = status.begun(wanted);
-    let act = |action: Action| Some(action.because(Fact::RestoreWanted { snapshot: wanted.snapshot.clone() }));
-    // First of all: from then on its snapshot is not removed.
-    let Some(begun) = begun else { return act(Action::BeginRestore) };
-    if let Some(plan) = prepare(inputs) {
-        return Some(plan);
-    }
-    if !begun.backed_up {
-        return act(Action::BackUpReplaced);
-    }
-    if observed.endpoint.routed {
-        return act(Action::RemoveEndpoint);
-    }
-    // What cannot be seen may be what was made, and what is replaced must be what is known.
-    if let Some(wait) = inputs.wait_for_unknown_data() {
-        return Some(wait);
-    }
-    // Files that are bad stay so. No client has written to what is made here, so that all of it is made again.
-    let is_spoilt = |(record, member): (&MemberRecord, &ObservedMember)| {
-        has_it(Some(member), begun) && member.bad_data.is_some() && corrupt::is_hopeless(inputs, record, member)
+    let Inputs { instance, status, .. } = *inputs;
+    let Some(wanted) = status.restore_under_way(instance) else {
+        status.restore.under_way().filter(|begun| begun.is_reversible())?;
+        return Some(Action::DiscardRestore.because(Fact::RestoreCancelled));
     };
-    if inputs.observed_members().any(is_spoilt) {
+    let Some(begun) = status.begun(wanted) else { return Some(act(wanted, Action::BeginRestore)) };
+    if begun.committed {
+        return Some(creation::prepare(inputs).unwrap_or_else(|| replace(inputs, wanted, begun)));
+    }
+    let is_beyond_repair = !has_old_cluster(status, begun) || is_lost_for_good(status);
+    (is_beyond_repair && !needs_backup(status, wanted, begun)).then(|| prepare(inputs, wanted, begun))
+}
+
+/// Prepares a restore after all repairs, so that a step that fails or waits cannot hold them back.
+pub(super) fn prepare_in_place(inputs: &Inputs<'_>) -> Option<Plan> {
+    let wanted = inputs.status.restore_under_way(inputs.instance)?;
+    Some(prepare(inputs, wanted, inputs.status.begun(wanted)?))
+}
+
+fn act(wanted: &Restore, action: Action) -> Plan {
+    action.because(Fact::RestoreWanted { snapshot: wanted.snapshot.clone() })
+}
+
+fn prepare(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
+    let Inputs { status, observed, .. } = *inputs;
+    if let Some(plan) = creation::prepare(inputs) {
+        return plan;
+    }
+    if !begun.preparation.fetched {
+        return act(wanted, Action::FetchSnapshot);
+    }
+    if needs_backup(status, wanted, begun) {
+        if inputs.serving().is_empty() {
+            let (_, until) = restart::due(inputs, inputs.observed_members());
+            return Plan::wait(until, Fact::SafetyBackupNeedsQuorum);
+        }
+        return act(wanted, Action::BackUpReplaced);
+    }
+    if let Some(wait) = await_majority(inputs).or_else(|| await_known_data(inputs)) {
+        return wait;
+    }
+    let staged = begun.staged_for(&Founder::all(status, observed));
+    let ordinals: Vec<u32> = reachable(inputs).into_iter().filter(|ordinal| !staged.contains(ordinal)).collect();
+    act(wanted, if ordinals.is_empty() { Action::CommitRestore } else { Action::StageRestore { ordinals } })
+}
+
+/// The steps after the commit. They need only a majority: the other members are repaired once the endpoint is open.
+fn replace(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
+    let Inputs { status, observed, now, .. } = *inputs;
+    if observed.endpoint.routed {
+        return act(wanted, Action::RemoveEndpoint);
+    }
+    let majority = quorum(status.members.len());
+    if serving_restored(status, observed, begun).len() >= majority {
+        return act(wanted, Action::CheckRestored);
+    }
+    if let Some(wait) = await_majority(inputs).or_else(|| await_known_data(inputs)) {
+        return wait;
+    }
+    let restored = || inputs.observed_members().filter(|(_, member)| has_it(Some(member), begun));
+    if restored().any(|(record, member)| member.bad_data.is_some() && corrupt::is_hopeless(inputs, record, member)) {
         let next = next_try(begun);
         let again = || Action::BeginRestore.because(Fact::RestoredDataDamaged);
-        return Some(if next <= now { again() } else { Plan::wait(Some(next), Fact::RestoredDataDamaged) });
+        return if next <= now { again() } else { Plan::wait(Some(next), Fact::RestoredDataDamaged) };
     }
-    let lacking: Vec<u32> = status
-        .members
-        .iter()
-        .filter(|record| !has_it(observed.member(record.ordinal), begun))
-        .map(|record| record.ordinal)
-        .collect();
-    // The members found a cluster once they are started, and it must not meet a founder that has forgotten it.
-    let has_founded = |(record, member): (&MemberRecord, &ObservedMember)| {
-        let was_started = member.process == Process::Running || inputs.last_end(record, member).is_some();
-        has_it(Some(member), begun) && was_started
+    let mut lacking = reachable(inputs);
+    lacking.retain(|ordinal| !has_it(observed.member(*ordinal), begun));
+    let runs = |ordinal: &u32| observed.member(*ordinal).is_some_and(|member| member.process == Process::Running);
+    let was_started = |(record, member): (&MemberRecord, &ObservedMember)| {
+        member.process == Process::Running || inputs.last_end(record, member).is_some()
     };
-    if !lacking.is_empty() && (begun.cluster_id.is_some() || inputs.observed_members().any(has_founded)) {
-        return act(Action::BeginRestore);
+    // Once the new cluster has started, no member gets fresh data for it: the member might forget its votes.
+    let is_founded = begun.cluster_id.is_some() || restored().any(was_started);
+    let has_majority = restored().count() >= majority;
+    if is_founded && !has_majority {
+        return act(wanted, Action::BeginRestore);
     }
-    if !lacking.is_empty() {
-        // All of them, also those that have theirs: nothing may come of the old cluster while the new one is made.
-        let running = inputs.observed_members().filter(|(_, member)| member.process == Process::Running);
-        let running: Vec<u32> = running.map(|(record, _)| record.ordinal).collect();
+    if !is_founded {
+        let running: Vec<u32> = lacking.iter().copied().filter(runs).collect();
         if !running.is_empty() {
-            return act(Action::StopMembers { ordinals: running });
+            return act(wanted, Action::StopMembers { ordinals: running });
         }
-        return act(Action::RestoreMembers { ordinals: lacking });
+        let staged = begun.staged_for(&Founder::all(status, observed));
+        let ready: Vec<u32> = lacking.iter().copied().filter(|ordinal| staged.contains(ordinal)).collect();
+        if !ready.is_empty() {
+            return act(wanted, Action::RestoreMembers { ordinals: ready });
+        }
+        if !has_majority {
+            return act(wanted, Action::StageRestore { ordinals: lacking });
+        }
     }
-    let (due, until) = restart::due(inputs, inputs.observed_members());
+    let (due, until) = restart::due(inputs, restored());
     if !due.is_empty() {
-        return act(Action::RestartMembers { ordinals: due });
+        return act(wanted, Action::RestartMembers { ordinals: due });
     }
     if let Some(plan) = unresponsive::restart_founder(inputs) {
-        return Some(plan);
+        return plan;
     }
-    let serving = || inputs.observed_members().filter_map(|(_, member)| member.serving());
-    let Some(cluster_id) = begun.cluster_id else {
-        return match serving().next() {
-            Some(serving) => act(Action::LatchRestored { cluster_id: serving.cluster_id }),
-            None => Some(Plan::wait(until, Fact::NotFormed)),
-        };
+    match (begun.cluster_id, restored().find_map(|(_, member)| member.serving())) {
+        (None, Some(serving)) => act(wanted, Action::LatchRestored { cluster_id: serving.cluster_id }),
+        (None, None) => Plan::wait(until, Fact::NotFormed),
+        (Some(_), _) => Plan::wait(until, Fact::RestoredMembersStart),
+    }
+}
+
+/// Whether the member missed the last restore. It must not be started with the data that it has.
+pub(super) fn is_left_behind(status: &Status, member: &ObservedMember) -> bool {
+    let is_listed = status.restored.as_ref().is_some_and(|restored| restored.left_behind.contains(&member.ordinal));
+    is_listed && !has_caught_up(status, member)
+}
+
+/// Quarantines the data of a member that missed the last restore. This comes after the other repairs, because the disk that
+/// failed the swap may fail this too.
+pub(super) fn quarantine_old_data(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (_, member) = inputs.observed_members().find(|(_, member)| {
+        let runs_without = member.data.is_absent() && member.process == Process::Running;
+        (member.data.is_present() || runs_without) && is_left_behind(inputs.status, member)
+    })?;
+    let ordinal = member.ordinal;
+    Some(Action::Quarantine { ordinals: vec![ordinal] }.because(Fact::MissedRestore { ordinal }))
+}
+
+/// Whether the member has the data that the last restore made.
+fn has_caught_up(status: &Status, member: &ObservedMember) -> bool {
+    member.data.is_present() && member.restored.as_deref() == Some(status.cluster_token.as_str())
+}
+
+/// Updates the restore's records from an observation.
+pub fn note(status: &mut Status, observed: &Observed) {
+    if let Some(begun) = status.restore.under_way_mut().filter(|begun| !begun.committed) {
+        begun.preparation.has_served |= observed.members.iter().any(|member| member.serving().is_some());
+    }
+    let Some(mut restored) = status.restored.take() else { return };
+    let may_have_old_data = |member: &ObservedMember| {
+        (!member.data.is_absent() || member.process.may_run()) && !has_caught_up(status, member)
     };
-    let all_serve = serving().filter(|serving| serving.cluster_id == cluster_id).count() == status.members.len();
-    if all_serve { act(Action::CheckRestored) } else { Some(Plan::wait(until, Fact::RestoredMembersStart)) }
+    restored.left_behind.retain(|ordinal| {
+        let is_behind = observed.unobserved.is_some() || observed.member(*ordinal).is_some_and(may_have_old_data);
+        is_behind && status.member(*ordinal).is_some()
+    });
+    status.restored = Some(restored);
+}
+
+fn has_old_cluster(status: &Status, begun: &Restoring) -> bool {
+    status.cluster_id.is_some() && begun.again.is_none()
+}
+
+fn is_lost_for_good(status: &Status) -> bool {
+    status.quorum.recovery().is_some() || status.quorum.loss().is_some_and(|loss| loss.is_final() || loss.is_total())
+}
+
+/// Whether the safety backup is still to be taken. A quorum loss waives it only if the cluster has not served since the request.
+fn needs_backup(status: &Status, wanted: &Restore, begun: &Restoring) -> bool {
+    let is_waived = wanted.skip_backup || (!begun.preparation.has_served && is_lost_for_good(status));
+    has_old_cluster(status, begun) && !begun.committed && !begun.preparation.backed_up && !is_waived
+}
+
+/// Whether the snapshot is verified and the safety backup is taken or not needed.
+pub fn is_backup_settled(instance: &Instance, status: &Status) -> bool {
+    let Some(wanted) = status.restore_under_way(instance) else { return false };
+    status
+        .begun(wanted)
+        .is_some_and(|begun| begun.committed || (begun.preparation.fetched && !needs_backup(status, wanted, begun)))
+}
+
+/// The recorded members whose machine responds.
+fn reachable(inputs: &Inputs<'_>) -> Vec<u32> {
+    let members = inputs.members().filter(|(_, member)| member.is_none_or(|member| member.process != Process::Unknown));
+    members.map(|(record, _)| record.ordinal).collect()
+}
+
+fn await_majority(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (reachable, needed) = (reachable(inputs).len(), quorum(inputs.status.members.len()));
+    (reachable < needed).then(|| Plan::wait(None, Fact::RestoreNeedsMajority { reachable, needed }))
+}
+
+/// Waits while the data of a reachable member cannot be read, because it is then unknown what a swap would replace.
+fn await_known_data(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (ordinal, doubt) = reachable(inputs)
+        .into_iter()
+        .find_map(|ordinal| Some((ordinal, inputs.observed.member(ordinal)?.data.doubt()?.clone())))?;
+    Some(Plan::wait(None, Fact::DataUnknown { ordinal, doubt }))
 }
 
 /// When a restore may make its data again: the first time at once, then after 20 s, 40 s and so on, up to every few hours.
@@ -102,11 +218,26 @@ fn has_it(member: Option<&ObservedMember>, begun: &Restoring) -> bool {
     member.is_some_and(|member| member.data.is_present() && begun.has_made(member.restored.as_deref()))
 }
 
-/// Whether every recorded member has its data from the restore that is under way.
-pub fn all_have_it(instance: &Instance, status: &Status, observed: &Observed) -> bool {
-    let Some(wanted) = status.restore_under_way(instance) else { return false };
-    let Some(begun) = status.begun(wanted) else { return false };
-    !status.members.is_empty() && status.members.iter().all(|m| has_it(observed.member(m.ordinal), begun))
+/// Returns the recorded members that are not known to have the restored data.
+pub fn left_behind(status: &Status, observed: &Observed, begun: &Restoring) -> Vec<u32> {
+    let ordinals = status.members.iter().map(|record| record.ordinal);
+    ordinals.filter(|ordinal| !has_it(observed.member(*ordinal), begun)).collect()
+}
+
+/// Returns the recorded members that serve the restored cluster.
+pub fn serving_restored(status: &Status, observed: &Observed, begun: &Restoring) -> Vec<u32> {
+    let serves = |member: &&ObservedMember| {
+        has_it(Some(member), begun) && member.serving().is_some_and(|s| Some(s.cluster_id) == begun.cluster_id)
+    };
+    let members = status.members.iter().filter_map(|record| observed.member(record.ordinal));
+    members.filter(serves).map(|member| member.ordinal).collect()
+}
+
+/// Whether a majority of the members has its data from the restore that is under way.
+pub fn is_swapped(instance: &Instance, status: &Status, observed: &Observed) -> bool {
+    let begun = status.restore_under_way(instance).and_then(|wanted| status.begun(wanted));
+    let size = status.members.len();
+    begun.is_some_and(|begun| size - left_behind(status, observed, begun).len() >= quorum(size))
 }
 
 #[cfg(test)]

@@ -115,8 +115,8 @@ pub const RULES: &[Rule] = &[
     rule(
         "restore",
         Hosted,
-        "Restoring a snapshot. Clients cannot connect until the restore finishes.",
-        "逐步恢复快照，完成前客户端不能连接。",
+        "Restoring a snapshot. Clients cannot connect while the data is replaced.",
+        "恢复快照。替换数据期间客户端无法连接。",
         restore::go_on,
     ),
     rule(
@@ -280,6 +280,20 @@ pub const RULES: &[Rule] = &[
         "Providing the certificates or etcd binaries that a member needs to start.",
         "准备启动成员所缺的证书或程序。",
         restart::prepare,
+    ),
+    rule(
+        "quarantine-old-data",
+        Hosted,
+        "Quarantining the old data of a member that missed a restore. The member then rejoins the restored cluster.",
+        "隔离错过快照恢复的成员的旧数据，随后该成员会重新加入恢复后的集群。",
+        restore::quarantine_old_data,
+    ),
+    rule(
+        "prepare-restore",
+        Hosted,
+        "Preparing a restore while the cluster serves. Repairs continue, and the restore can still be cancelled.",
+        "在集群提供服务的同时准备恢复快照。期间故障修复照常进行，恢复仍可取消。",
+        restore::prepare_in_place,
     ),
     rule(
         "await-maintenance",

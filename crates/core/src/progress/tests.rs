@@ -45,6 +45,8 @@ fn well() -> (Instance, Status, Observed) {
     status.cluster_id = Some(CLUSTER);
     status.observed_generation = 1;
     let observed = Observed {
+        jobs: Vec::new(),
+        missing_versions: Vec::new(),
         drift: None,
         draining: Vec::new(),
         unobserved: None,

@@ -295,6 +295,15 @@ facts! {
 
     // Restores.
     RestoreWanted { snapshot: String } "snapshot {snapshot} is being restored" / "正在恢复快照 {snapshot}",
+    RestoreCancelled "the restore was cancelled" / "快照恢复已取消",
+    SafetyBackupNeedsQuorum
+        "the restore needs a backup of the current data, but no member is serving requests. Bring the cluster back, or cancel the task and restore with --skip-backup"
+        / "恢复快照之前需要备份当前数据，但没有成员在提供服务。请先让集群恢复服务，或取消该任务后使用 --skip-backup 重新恢复",
+    RestoreNeedsMajority { reachable: usize, needed: usize }
+        "the restore needs {needed} reachable members and has {reachable}"
+        / "恢复快照需要 {needed} 个可连接的成员，目前只有 {reachable} 个",
+    MissedRestore { ordinal: u32 }
+        "member {ordinal} still has its data from before the restore" / "成员 {ordinal} 仍保留着恢复快照之前的数据",
     RestoredMembersStart "some restored members are not healthy yet" / "仍有恢复的成员未提供服务",
     RestoredDataDamaged
         "the restored data is damaged, and the restore will be retried with backoff. Check the machine's disk and memory"

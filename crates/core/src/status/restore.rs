@@ -3,8 +3,8 @@
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-use super::Replaced;
-use crate::backup::Snapshot;
+use super::{MemberRecord, Replaced, Status};
+use crate::{backup::Snapshot, observed::Observed};
 
 /// What became of the restore that was last begun.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -69,14 +69,18 @@ impl RestoreState {
 }
 
 /// A restore that is under way, and what of it must not be forgotten.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Restoring {
     /// Which.
     pub id: String,
     /// The token of the cluster that it makes: never one that was used before.
     pub token: String,
-    /// What is replaced has been backed up, or cannot be, or need not be.
-    pub backed_up: bool,
+    /// The point of no return has passed: the endpoint may be closed and data may be replaced.
+    #[serde(rename = "backed_up")]
+    pub committed: bool,
+    /// The progress of the slow work.
+    #[serde(default)]
+    pub preparation: Preparation,
     /// The ID of the cluster that it made, recorded when its first member served.
     pub cluster_id: Option<u64>,
     /// What it restores, as it was when it began; absent where an earlier release began it.
@@ -95,7 +99,66 @@ pub struct Restoring {
     pub again: Option<Replaced>,
 }
 
+/// The slow work of a restore, which is done while the old cluster serves.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Preparation {
+    /// The snapshot was downloaded and verified.
+    pub fetched: bool,
+    /// The old cluster has served since the restore began, so a later quorum loss does not waive the safety backup.
+    pub has_served: bool,
+    /// The safety backup was taken.
+    pub backed_up: bool,
+    /// The members that the staged data was made for.
+    pub founders: Vec<Founder>,
+    /// The ordinals of the members that have new data staged beside their old data.
+    pub staged: Vec<u32>,
+    /// Consecutive failures of the current step.
+    pub failures: u32,
+    /// When the first of those failures happened.
+    pub failing_since: Option<Timestamp>,
+}
+
+/// A member of the restored cluster. Staged data lists all members and is removed with a member's directory, so it is outdated
+/// if any of these fields changes.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Founder {
+    /// Its number.
+    pub ordinal: u32,
+    /// Its peer URL.
+    pub peer_url: String,
+    /// The member ID of its old data. `None` if it has no data or the ID is unknown.
+    pub old_id: Option<u64>,
+}
+
+impl Founder {
+    /// Returns the founders of a cluster that is restored now.
+    pub fn all(status: &Status, observed: &Observed) -> Vec<Self> {
+        let founder = |record: &MemberRecord| {
+            let has_data = observed.member(record.ordinal).is_some_and(|member| !member.data.is_absent());
+            let old_id = record.identity.filter(|_| has_data).map(|identity| identity.member_id);
+            Self { ordinal: record.ordinal, peer_url: record.peer_url(), old_id }
+        };
+        status.members.iter().map(founder).collect()
+    }
+}
+
 impl Restoring {
+    /// Whether no member's data can have been replaced yet, by this restore or by an earlier attempt.
+    pub fn is_reversible(&self) -> bool {
+        !self.committed && self.again.is_none()
+    }
+
+    /// Returns the members whose staged data is valid for `founders`. After the commit, the old IDs no longer matter.
+    pub fn staged_for(&self, founders: &[Founder]) -> &[u32] {
+        let same = |(a, b): (&Founder, &Founder)| {
+            (a.ordinal, &a.peer_url) == (b.ordinal, &b.peer_url) && (self.committed || a.old_id == b.old_id)
+        };
+        let made_for = &self.preparation.founders;
+        let is_valid = made_for.len() == founders.len() && made_for.iter().zip(founders).all(same);
+        if is_valid { &self.preparation.staged } else { &[] }
+    }
+
     /// The Raft index for a restore that begins `now`, given the highest index that a member reported.
     ///
     /// Members may all be dead, so the time in microseconds is the main bound: no cluster commits a million entries a second.
@@ -118,4 +181,7 @@ pub struct Restored {
     pub id: String,
     /// When it was checked. What it replaced is kept until there is a good backup from after that.
     pub at: Timestamp,
+    /// Members that may still have data of the replaced cluster. That data is quarantined before they rejoin.
+    #[serde(default)]
+    pub left_behind: Vec<u32>,
 }

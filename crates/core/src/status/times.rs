@@ -79,7 +79,10 @@ impl Status {
             [relief, self.defragmented_at.as_mut(), self.rotation.overlap_since.as_mut(), self.isolated_since.as_mut()];
         let conditions = self.conditions.iter_mut().map(|condition| &mut condition.since);
         let restored = self.restored.as_mut().map(|restored| &mut restored.at);
-        let again = self.restore.under_way_mut().and_then(|restoring| Some(&mut restoring.again.as_mut()?.last));
+        let again = self.restore.under_way_mut().into_iter().flat_map(|restoring| {
+            let again = restoring.again.as_mut().map(|again| &mut again.last);
+            again.into_iter().chain(restoring.preparation.failing_since.as_mut())
+        });
         let strangers = self.strangers.iter_mut().map(|stranger| &mut stranger.since);
         let quarantined = self.quarantined.iter_mut().map(|copy| &mut copy.since);
         let own = own.into_iter().flatten().chain(self.quorum.times()).chain(restored).chain(again);

@@ -27,9 +27,9 @@ pub enum StepName {
     BackupEtcd,
     /// What a restore replaces is backed up, as far as there is anything that can be.
     BackupReplaced,
-    /// Every member has its data from the snapshot.
+    /// A majority of the members has its data from the snapshot.
     RestoreEtcd,
-    /// Every member serves what the snapshot holds.
+    /// A majority of the members serves the snapshot's data.
     CheckEtcd,
     /// Clients are let in.
     OpenEndpoint,

@@ -4,12 +4,13 @@ use cetcd_api::{
     Code,
     actions::{
         CancelEtcdTask, CancelEtcdTaskRequest, ModifyEtcdAttribute, ModifyEtcdAttributeRequest, ResizeEtcdInstance,
-        ResizeEtcdInstanceRequest, UpgradeEtcdInstance, UpgradeEtcdInstanceRequest,
+        ResizeEtcdInstanceRequest, RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, UpgradeEtcdInstance,
+        UpgradeEtcdInstanceRequest,
     },
 };
 use cetcd_core::{
     instance::{ClusterSpec, MonitorSettings, Spec},
-    status::{FailedUpgrade, UpgradeState},
+    status::{FailedUpgrade, RestoreState, Restoring, UpgradeState},
     task::{TaskKind, TaskState},
 };
 
@@ -148,4 +149,29 @@ async fn a_prometheus_that_watched_an_instance_and_is_gone_does_not_come_back_wi
     bench.write(Txn::new().then(records::put_instance(&instance)).then(records::put_task(&task))).await;
     cancel(&bench, &task.id).await.unwrap();
     assert_eq!(bench.instance(&id).await.spec.cluster.monitor, None);
+}
+
+#[tokio::test]
+async fn restore_can_be_cancelled_until_it_is_committed() {
+    let (bench, id) = settled().await;
+    let status = Status { cluster_id: Some(7), ..running(3) };
+    bench.set_status(&id, &status).await;
+    super::snapshots::taken(&bench, &id, "s").await;
+    let (instance_id, snapshot_name) = (id.to_string(), "s".to_owned());
+    let request = RestoreEtcdSnapshotRequest { instance_id, snapshot_name, ..Default::default() };
+    bench.ask::<RestoreEtcdSnapshot>(request).await.unwrap();
+    let (task, restore) = (open_task(&bench, &id), bench.instance(&id).await.spec.requests.restore.unwrap());
+    let begun = |committed| {
+        let restoring = Restoring { id: restore.id.clone(), committed, ..Restoring::default() };
+        Status { restore: RestoreState::UnderWay(restoring), ..status.clone() }
+    };
+
+    bench.set_status(&id, &begun(true)).await;
+    refusal(cancel(&bench, &task).await, Code::OperationDenied);
+    assert_eq!(open_task(&bench, &id), task);
+
+    bench.set_status(&id, &begun(false)).await;
+    let back = cancel(&bench, &task).await.unwrap();
+    assert_eq!(open_task(&bench, &id), back);
+    assert_eq!(bench.instance(&id).await.spec.requests.restore, None);
 }

@@ -166,8 +166,7 @@ async fn a_restore_replaces_a_change_that_has_no_quorum() {
     bench.write(Txn::new().then(records::put_task(&failing))).await;
     let begun = |backed_up| {
         let (id, token) = (String::new(), String::new());
-        let restoring =
-            Restoring { id, snapshot: None, above: 0, raft_index: 0, token, backed_up, cluster_id: None, again: None };
+        let restoring = Restoring { id, token, committed: backed_up, ..Restoring::default() };
         Status { restore: RestoreState::UnderWay(restoring), ..without_quorum(vec![]) }
     };
     bench.set_status(&id, &begun(true)).await;

@@ -154,6 +154,11 @@ impl Backups for SimBackups {
         self.effect("look for what was fetched for", &snapshot.instance, apply, |_| {}).await
     }
 
+    async fn drop_fetched(&self, restore: &str) -> Result<(), BackupError> {
+        self.0.state().host.fetched.remove(restore);
+        Ok(())
+    }
+
     async fn test_restore(
         &self,
         snapshot: &Snapshot,

@@ -93,7 +93,9 @@ impl Members for SimMembers {
     async fn stop(&self, instance: &InstanceId, ordinal: u32, stop: Stop) -> Result<(), Error> {
         let name = instance.member_name(ordinal);
         let apply = |state: &mut State| {
-            if !state.is_deleting(instance) && !state.is_restoring(instance) {
+            let restored = state.audit.status.get(instance).and_then(|status| status.restored.as_ref());
+            let is_left_behind = restored.is_some_and(|restored| restored.left_behind.contains(&ordinal));
+            if !state.is_deleting(instance) && !state.is_replacing(instance) && !is_left_behind {
                 state.check_stop(instance, ordinal, stop);
             }
             let now = state.now;
@@ -209,6 +211,17 @@ impl Members for SimMembers {
         let apply = |state: &mut State| state.swap_data(instance, ordinal, token);
         let fault = |_: &mut State| refused(format!("replace the data of {name}"));
         self.0.effect(format!("replace the data of {name}"), apply, fault).await
+    }
+
+    async fn drop_staged(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
+        let what = format!("remove the staged data of {}", instance.member_name(ordinal));
+        let apply = |state: &mut State| {
+            if let Some(member) = state.host.members.get_mut(&(instance.clone(), ordinal)) {
+                member.making = None;
+            }
+            Ok(())
+        };
+        self.0.effect(what.clone(), apply, |_| refused(what.clone())).await
     }
 
     async fn drop_replaced(&self, instance: &InstanceId) -> Result<(), Error> {
@@ -377,10 +390,12 @@ impl State {
     /// New data takes the place of a member's: no process of the instance may run, and no client be let in.
     fn swap_data(&mut self, instance: &InstanceId, ordinal: u32, token: &str) -> Result<(), Error> {
         let name = instance.member_name(ordinal);
-        if self.host.of(instance).any(|(_, member)| member.runs()) {
+        // An unreachable member cannot be stopped.
+        let is_reachable = |other: u32| other == ordinal || !self.unreachable.contains_key(&(instance.clone(), other));
+        if self.host.of(instance).any(|(other, member)| member.runs() && is_reachable(other)) {
             self.host.violations.push(format!("the data of {name} is replaced while a member runs"));
         }
-        if self.host.routes.contains_key(instance) || !self.is_restoring(instance) {
+        if self.host.routes.contains_key(instance) || !self.is_replacing(instance) {
             self.host.violations.push(format!("the data of {name} is replaced while clients are let in"));
         }
         let member = self.host.prepare(instance, ordinal);
@@ -409,6 +424,14 @@ impl State {
         // One that begins with a snapshot has its data before it has a cluster.
         if !latched && spec.start != Start::New && !self.is_restoring(&spec.instance) {
             self.host.violations.push(format!("{name} is to join a cluster that is not recorded"));
+        }
+        let data = self.host.members.get(&(spec.instance.clone(), spec.ordinal)).and_then(|member| member.data);
+        if let Some((status, data)) = self.audit.status.get(&spec.instance).zip(data)
+            && status.restored.as_ref().is_some_and(|restored| restored.left_behind.contains(&spec.ordinal))
+            && status.cluster_id != Some(data.cluster)
+            && !self.is_replacing(&spec.instance)
+        {
+            self.host.violations.push(format!("{name} is started with its data from before a restore"));
         }
         let mut spec = spec.clone();
         if self.flaw == Flaw::AlwaysNew {

@@ -72,6 +72,10 @@ impl Backups for Endless {
         self.of.fetched(snapshot, restore).await
     }
 
+    async fn drop_fetched(&self, restore: &str) -> Result<(), BackupError> {
+        self.of.drop_fetched(restore).await
+    }
+
     async fn test_restore(&self, _snapshot: &Snapshot, _: &dyn Software) -> Result<RestoreTestReport, BackupError> {
         self.begun.notify_one();
         pending().await

@@ -91,6 +91,21 @@ fn revisions_never_go_back_however_often_one_snapshot_is_restored() {
 }
 
 #[test]
+fn cancelled_restore_keeps_the_cluster_and_releases_the_snapshot() {
+    let mut life = Life::begin();
+    let cluster = life.status().cluster_id;
+    life.ask_to_restore();
+    while !life.status().restore.under_way().is_some_and(|begun| begun.preparation.backed_up) {
+        life.schedule.step();
+    }
+    assert!(block_on(life.sim.client().cancel(&life.id)).unwrap());
+    life.settle();
+    assert_eq!(life.outcome().0, TaskState::Failed);
+    assert_eq!((life.status().cluster_id, life.status().restore.under_way()), (cluster, None));
+    assert!(life.snapshot().unwrap().held_for.is_empty());
+}
+
+#[test]
 fn a_snapshot_that_is_being_restored_is_removed_only_afterwards() {
     let mut life = Life::begin();
     life.ask_to_restore();

@@ -7,8 +7,10 @@ use crate::{
     instance::Restore,
     observed::{Health, Peer, Serving},
     plan::{Step, plan},
-    presence::Presence,
-    status::{RestoreState, Restored, Restoring},
+    presence::{Doubt, Presence},
+    reason::LostVoter,
+    recovery::{QuorumLoss, QuorumState},
+    status::{Preparation, RestoreState, Restored, Restoring},
     testing::{self, at, client},
 };
 
@@ -29,6 +31,7 @@ struct Member {
     serves: bool,
     /// It ends over its files.
     bad: bool,
+    staged: bool,
 }
 
 /// An instance whose restore was asked for, as it is.
@@ -39,7 +42,9 @@ struct State {
     placed: bool,
     credentials: bool,
     begun: bool,
+    fetched: bool,
     backed_up: bool,
+    committed: bool,
     routed: bool,
     latched: bool,
     done: bool,
@@ -54,7 +59,9 @@ impl State {
             placed: true,
             credentials: true,
             begun: false,
+            fetched: false,
             backed_up: false,
+            committed: false,
             routed: true,
             latched: false,
             done: false,
@@ -97,16 +104,30 @@ impl State {
             status.restore = RestoreState::UnderWay(Restoring {
                 id: RESTORE.to_owned(),
                 token: TOKEN.to_owned(),
-                backed_up: self.backed_up,
+                committed: self.committed,
+                preparation: Preparation {
+                    fetched: self.fetched,
+                    has_served: !self.fresh,
+                    backed_up: self.backed_up,
+                    founders: Founder::all(&status, &self.observed()),
+                    staged: self.ordinals(|m| m.staged),
+                    ..Preparation::default()
+                },
                 cluster_id: self.latched.then_some(NEW),
-                snapshot: None,
-                above: 0,
-                raft_index: 0,
-                again: None,
+                ..Restoring::default()
             });
         }
-        status.restored = self.done.then(|| Restored { id: RESTORE.to_owned(), at: at(1) });
+        let left_behind = self.ordinals(|m| m.data && !m.new);
+        status.restored = self.done.then(|| Restored { id: RESTORE.to_owned(), at: at(1), left_behind });
         status
+    }
+
+    fn ordinals(&self, wanted: impl Fn(&Member) -> bool) -> Vec<u32> {
+        (0..).zip(&self.members).filter(|(_, m)| wanted(m)).map(|(ordinal, _)| ordinal).collect()
+    }
+
+    fn has_majority(&self, wanted: impl Fn(&Member) -> bool) -> bool {
+        self.ordinals(wanted).len() >= quorum(self.members.len())
     }
 
     fn observed(&self) -> Observed {
@@ -187,24 +208,35 @@ impl State {
             Action::BeginRestore => {
                 // Begun again, it draws another token.
                 (next.begun, next.latched) = (true, false);
-                next.members.iter_mut().for_each(|m| m.new = false);
+                next.members.iter_mut().for_each(|m| (m.new, m.staged) = (false, false));
             }
+            Action::FetchSnapshot => next.fetched = true,
             Action::BackUpReplaced => next.backed_up = true,
-            Action::RemoveEndpoint => next.routed = false,
+            Action::StageRestore { ordinals } => set(&mut next.members, ordinals, &|m| m.staged = true),
+            Action::CommitRestore => {
+                assert!(next.fetched && next.members.iter().all(|m| m.staged), "committed unprepared: {self:?}");
+                next.committed = true;
+            }
+            Action::RemoveEndpoint => {
+                assert!(next.committed, "closed before the commit: {self:?}");
+                next.routed = false;
+            }
             Action::StopMembers { ordinals } => {
+                assert!(next.committed, "stopped before the commit: {self:?}");
                 set(&mut next.members, ordinals, &|m| (m.runs, m.serves) = (false, false));
             }
             Action::RestoreMembers { ordinals } => {
                 assert!(next.members.iter().all(|m| !m.runs), "data is replaced while a member runs: {self:?}");
                 assert!(!next.routed, "data is replaced while clients are let in: {self:?}");
-                assert!(next.backed_up, "data is replaced before it is backed up: {self:?}");
+                assert!(next.backed_up || next.fresh, "data is replaced before it is backed up: {self:?}");
                 assert!(!next.done, "data is replaced after clients were let in: {self:?}");
                 let begun = next.members.iter().any(|m| m.new && m.started);
                 assert!(!begun, "a founder forgets the cluster that it has founded: {self:?}");
                 set(&mut next.members, ordinals, &|m| *m = Member { data: true, new: true, ..Member::default() });
             }
             Action::RestartMembers { ordinals } => {
-                assert!(next.done || next.members.iter().all(|m| m.new), "started among the old: {self:?}");
+                let is_new = ordinals.iter().all(|ordinal| next.members[*ordinal as usize].new);
+                assert!(!next.committed || is_new, "started with old data: {self:?}");
                 set(&mut next.members, ordinals, &|m| (m.started, m.runs) = (true, true));
             }
             Action::LatchRestored { cluster_id } => {
@@ -212,11 +244,11 @@ impl State {
                 next.latched = true;
             }
             Action::CheckRestored => {
-                assert!(next.members.iter().all(|m| m.new && m.serves), "checked too early: {self:?}");
+                assert!(next.has_majority(|m| m.new && m.serves), "checked too early: {self:?}");
                 next.done = true;
             }
             Action::ServeEndpoint { .. } => {
-                assert!(next.done, "clients are let in before the check: {self:?}");
+                assert!(next.done || !next.committed, "clients are let in before the check: {self:?}");
                 next.routed = true;
             }
             other => panic!("{other:?} is no part of a restore: {self:?}"),
@@ -234,6 +266,10 @@ impl State {
                 next.members[ordinal] = to;
                 all.push(next);
             };
+            // The repair of the old cluster has its own tests.
+            if !self.fresh && !self.committed {
+                continue;
+            }
             if m.runs && !m.serves {
                 with(Member { serves: true, ..m });
             }
@@ -280,12 +316,20 @@ fn settle(mut state: State) -> State {
             member.serves = true;
         }
         match state.plan() {
+            // Members that were left behind are repaired by the ordinary rules.
+            _ if state.done && !state.members.iter().all(|m| m.new && m.serves) => return state,
             Step::Act(action) => state = state.after(&action),
             Step::Converged => return state,
             Step::Wait { .. } => {}
         }
     }
     panic!("no end: {state:?}");
+}
+
+/// Whether the step opens the endpoint, or is one of the quick repairs that come just before that.
+fn opens(step: &Step) -> bool {
+    let Step::Act(action) = step else { return false };
+    matches!(action, Action::ServeEndpoint { .. } | Action::RestartMembers { .. } | Action::Quarantine { .. })
 }
 
 #[test]
@@ -309,7 +353,10 @@ fn a_restore_in_place_goes_step_by_step() {
         names,
         [
             "begin_restore",
+            "fetch_snapshot",
             "back_up_replaced",
+            "stage_restore",
+            "commit_restore",
             "remove_endpoint",
             "stop_members",
             "restore_members",
@@ -329,7 +376,8 @@ fn whatever_happens_on_the_way_a_restore_comes_to_its_end_and_lets_no_client_in_
         let mut count = 0;
         for state in open {
             let end = settle(state.clone());
-            assert!(end.done && end.routed && end.members.iter().all(|m| m.new && m.serves), "{state:?} ends {end:?}");
+            assert!(end.done && end.has_majority(|m| m.new && m.serves), "{state:?} ends {end:?}");
+            assert!(end.routed || opens(&end.plan()), "{state:?} ends closed: {end:?}");
             count += 1;
         }
         assert!(count > 10, "only {count} states");
@@ -350,4 +398,105 @@ fn a_deletion_goes_before_a_restore() {
     instance.spec.requests.deleting = true;
     let plan = plan(&instance, &state.status(), &state.observed(), at(1000));
     assert_eq!(plan, Step::Act(Action::RemoveEndpoint));
+}
+
+/// A restore in place of three members, just before `action`.
+fn before(action: &str) -> State {
+    let mut state = State::in_place(3);
+    loop {
+        state.members.iter_mut().for_each(|m| m.serves = m.runs);
+        let Step::Act(next) = state.plan() else { panic!("no {action}: {state:?}") };
+        if next.name() == action {
+            return state;
+        }
+        state = state.after(&next);
+    }
+}
+
+#[test]
+fn dead_member_is_restarted_during_the_preparation() {
+    for action in ["fetch_snapshot", "back_up_replaced", "stage_restore", "commit_restore"] {
+        let mut state = before(action);
+        (state.members[1].runs, state.members[1].serves) = (false, false);
+        assert_eq!(state.plan(), Step::Act(Action::RestartMembers { ordinals: vec![1] }), "{action}");
+    }
+}
+
+#[test]
+fn quorum_loss_waives_the_backup_only_if_it_came_first() {
+    let mut state = before("back_up_replaced");
+    state.members.fill(Member::default());
+    let mut status = state.status();
+    status.quorum = QuorumState::Lost(QuorumLoss {
+        since: at(5),
+        joined_at: None,
+        listed: false,
+        voters: 3,
+        lost: (0..3).map(LostVoter::Member).collect(),
+        unresponsive: Vec::new(),
+        survivors: Vec::new(),
+        misplaced: Vec::new(),
+        strangers: 0,
+    });
+    let instance = state.instance();
+    assert!(!is_backup_settled(&instance, &status));
+    status.restore.under_way_mut().unwrap().preparation.has_served = false;
+    let step = plan(&instance, &status, &state.observed(), at(1000));
+    assert_eq!(step, Step::Act(Action::StageRestore { ordinals: vec![0, 1, 2] }));
+}
+
+#[test]
+fn replaced_member_invalidates_the_staged_data() {
+    let state = before("commit_restore");
+    let mut status = state.status();
+    status.restore.under_way_mut().unwrap().preparation.founders[1].old_id = Some(99);
+    let step = plan(&state.instance(), &status, &state.observed(), at(1000));
+    assert_eq!(step, Step::Act(Action::StageRestore { ordinals: vec![0, 1, 2] }));
+}
+
+#[test]
+fn unreachable_member_does_not_hold_back_the_restore() {
+    for (action, expected) in [
+        ("stop_members", Action::StopMembers { ordinals: vec![0, 1] }),
+        ("restore_members", Action::RestoreMembers { ordinals: vec![0, 1] }),
+        ("check_restored", Action::CheckRestored),
+    ] {
+        let state = before(action);
+        let mut observed = state.observed();
+        let data = Presence::Unknown(Doubt::Unobserved { since: at(999), error: "drained".to_owned() });
+        observed.members[2] = ObservedMember { process: Process::Unknown, data, ..ObservedMember::absent(2) };
+        assert_eq!(plan(&state.instance(), &state.status(), &observed, at(1000)), Step::Act(expected));
+    }
+}
+
+#[test]
+fn member_that_missed_the_restore_is_quarantined() {
+    let mut state = settle(State::in_place(3));
+    state.members[2] = Member { data: true, started: true, ..Member::default() };
+    let (mut status, mut observed) = (state.status(), state.observed());
+    observed.endpoint.backends.truncate(2);
+    let step = plan(&state.instance(), &status, &observed, at(1000));
+    assert_eq!(step, Step::Act(Action::Quarantine { ordinals: vec![2] }));
+    note(&mut status, &state.observed());
+    assert_eq!(status.restored.as_ref().unwrap().left_behind, [2]);
+    state.members[2] = Member::default();
+    note(&mut status, &state.observed());
+    assert!(status.restored.unwrap().left_behind.is_empty());
+}
+
+#[test]
+fn cancelled_restore_is_discarded() {
+    let state = before("commit_restore");
+    let mut instance = state.instance();
+    instance.spec.requests.restore = None;
+    assert_eq!(plan(&instance, &state.status(), &state.observed(), at(1000)), Step::Act(Action::DiscardRestore));
+}
+
+#[test]
+fn restore_of_an_earlier_release_continues() {
+    let state = before("restore_members");
+    let stored = serde_json::json!({"id": RESTORE, "token": TOKEN, "backed_up": true, "cluster_id": null});
+    let restore = RestoreState::UnderWay(serde_json::from_value(stored).unwrap());
+    let step = plan(&state.instance(), &Status { restore, ..state.status() }, &state.observed(), at(1000));
+    assert_eq!(step, Step::Act(Action::StageRestore { ordinals: vec![0, 1, 2] }));
 }

@@ -122,7 +122,7 @@ impl Service {
         let key = records::status_key(id);
         let status = records::get::<Status>(self.store.as_ref(), &key).await;
         if let Some(status) = status.map_err(|error| store_error("read a status", &error))?
-            && !status.value.restore.under_way().is_some_and(|begun| begun.backed_up)
+            && !status.value.restore.under_way().is_some_and(|begun| begun.committed)
         {
             options.overtakes = Some(Overtakes::failing(kind, Fact::OvertakenByAnotherRestore));
             options.extra.when.push(Compare::mod_revision(key, status.revision));

@@ -57,6 +57,7 @@ impl Service {
             Refused::NoWayBack => cannot(&task),
             Refused::UpgradeHasBegun => has_begun(&task),
             Refused::AuthIsInForce => is_in_force(&task),
+            Refused::RestoreIsCommitted => is_committed(&task),
         })?;
         let extra = self.watched_again(context, &current.value, &mut wanted).await;
         wanted.generation += 1;
@@ -107,6 +108,15 @@ fn has_begun(task: &Task) -> Error {
         format!(
             "升级任务 `{id}` 无法取消：已有成员以新版本重启，而 etcd 数据不可降级。请等待升级完成。若新版本无法提供服务，将自动回滚。"
         ),
+    )
+}
+
+fn is_committed(task: &Task) -> Error {
+    let id = &task.id;
+    Error::new(
+        Code::OperationDenied,
+        format!("The restore `{id}` cannot be cancelled: it has started to replace the data. Wait for it to finish."),
+        format!("恢复任务 `{id}` 无法取消：已开始替换数据。请等待任务完成。"),
     )
 }
 

@@ -184,6 +184,7 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
             must(voters == 1 || serving > quorum(voters), "who is defragmented serves nobody")?;
             must(!leads(ordinal) || serving == 1, "the leader hands over before")
         }
+        Action::FinishJob { .. } => Err("no job has finished"),
         Action::DisarmSpace => must(
             state.alarm && state.compacted && everyone_votes() && state.full & state.mask(Kind::listed) == 0,
             "an alarm is taken back once there is space",
@@ -211,7 +212,11 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         Action::StartMonitoring => must(everyone_well() && !state.monitored, "who is watched serves"),
         Action::CreateBackupPolicy => must(everyone_well() && !state.policy, "one policy"),
         Action::BeginRestore
+        | Action::FetchSnapshot
         | Action::BackUpReplaced
+        | Action::StageRestore { .. }
+        | Action::CommitRestore
+        | Action::DiscardRestore
         | Action::RestoreMembers { .. }
         | Action::LatchRestored { .. }
         | Action::CheckRestored

@@ -1,0 +1,209 @@
+//! The preparation of a restore, its point of no return, and the swap of the staged data.
+
+use cetcd_backup::restore::DEFAULT_BUMP;
+use cetcd_core::{
+    Status,
+    backup::Origin,
+    clock::is_over,
+    observed::{ObservedMember, Process},
+    recovery::QuorumState,
+    status::{Founder, Preparation, RestoreState, Restoring},
+};
+use cetcd_runtime::{NewData, PlainSnapshot};
+use cetcd_store::records;
+use futures::future::join_all;
+use jiff::SignedDuration;
+
+use super::{
+    Subject,
+    maintenance::snapshot_for_change,
+    required,
+    restore::{beginning, begun, highest_raft_index, highest_seen, refuse, release_replaced, snapshot, wanted},
+    settled, write_status,
+};
+use crate::{
+    Error, Result, World,
+    backups::{BackupError, Cause},
+};
+
+/// How often a step is tried before the restore gives up on it.
+const ATTEMPTS: u32 = 3;
+/// How long an error that may be temporary, such as unreachable storage, is retried at least.
+const PATIENCE: SignedDuration = SignedDuration::from_secs(60);
+/// The same for the restore tool, which may have been killed.
+const TOOL_PATIENCE: SignedDuration = SignedDuration::from_secs(15);
+/// How far the staged revision and Raft index must be ahead of the old cluster at the commit. Clients can still write until the
+/// endpoint closes.
+const LEAD: u64 = DEFAULT_BUMP / 2;
+
+/// A finished step of the preparation.
+pub(crate) enum Done {
+    Fetched,
+    BackedUp,
+    Staged { founders: Vec<Founder>, ordinals: Vec<u32> },
+}
+
+pub(super) async fn fetch(world: &World, subject: &Subject<'_>) -> Result<Done> {
+    world.backups.fetch(&snapshot(world, subject).await?, &wanted(subject)?.id).await?;
+    Ok(Done::Fetched)
+}
+
+/// Takes the safety backup. Its failures never fail the restore, which waits until it succeeds or is cancelled.
+pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<Done> {
+    snapshot_for_change(world, subject, Origin::BeforeRestore { restore: wanted(subject)?.id.clone() }).await?;
+    Ok(Done::BackedUp)
+}
+
+/// Builds new data for the members, beside the data that they have.
+pub(super) async fn stage(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<Done> {
+    let (instance, status) = (&subject.instance.value, &subject.status.value);
+    let (restore, begun) = (wanted(subject)?, begun(subject)?);
+    let snapshot = snapshot(world, subject).await?;
+    let version = status.version(&instance.spec).clone();
+    world.software.ensure(&version).await?;
+    // Unreachable members are listed too, so that the restored cluster has its full size.
+    let initial_cluster = status.initial_cluster(&instance.id, |_| true);
+    let new_data = |ordinal: &u32| {
+        Ok(NewData {
+            ordinal: *ordinal,
+            peer_url: required(status.member(*ordinal), &instance.id.member_name(*ordinal))?.peer_url(),
+            initial_cluster: initial_cluster.clone(),
+            token: begun.token.clone(),
+            raft_index: begun.raft_index,
+        })
+    };
+    let members: Vec<NewData> = ordinals.iter().map(new_data).collect::<Result<_>>()?;
+    let file = world.backups.fetched(&snapshot, &restore.id).await?;
+    let held = snapshot.contents.as_ref().map_or(0, |contents| contents.revision);
+    let raise_by = DEFAULT_BUMP + u64::try_from(begun.above.saturating_sub(held)).unwrap_or(0);
+    world.members.make_data(&instance.id, &PlainSnapshot { file, version, raise_by }, &members).await?;
+    Ok(Done::Staged { founders: Founder::all(status, subject.observed), ordinals: ordinals.to_vec() })
+}
+
+/// Returns the status with a change to the restore's record.
+fn changed(subject: &Subject<'_>, change: impl FnOnce(&mut Restoring)) -> Result<Status> {
+    let mut status = subject.status.value.clone();
+    change(required(status.restore.under_way_mut(), "the restore's record")?);
+    Ok(status)
+}
+
+pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Done) -> Result<()> {
+    let status = changed(subject, |begun| {
+        match done {
+            Done::Fetched => begun.preparation.fetched = true,
+            Done::BackedUp => begun.preparation.backed_up = true,
+            Done::Staged { founders, ordinals } => {
+                begun.preparation.staged = [begun.staged_for(founders), ordinals].concat();
+                begun.preparation.founders.clone_from(founders);
+            }
+        }
+        (begun.preparation.failures, begun.preparation.failing_since) = (0, None);
+    })?;
+    write_status(world, subject, &status).await
+}
+
+/// Records a failed download or staging. Fails the restore if retrying will not help and no data has been replaced.
+pub(super) async fn note_failure(world: &World, subject: &Subject<'_>, error: &Error) -> Result<()> {
+    let (restore, begun) = (wanted(subject)?, begun(subject)?);
+    if may_have_swapped(subject, begun) {
+        return Ok(());
+    }
+    let now = world.clock.now();
+    let failures = begun.preparation.failures.saturating_add(1);
+    let since = begun.preparation.failing_since.unwrap_or(now);
+    let gives_up = match error {
+        Error::Backup(error) if error.cause != Cause::Passing => return refuse(world, subject, restore, error).await,
+        // A new instance has no data to continue with, so it keeps trying.
+        _ if subject.status.value.cluster_id.is_none() => return Ok(()),
+        Error::Runtime(cetcd_runtime::Error::NoSpace { .. }) => true,
+        Error::Runtime(cetcd_runtime::Error::Data { .. }) => failures >= ATTEMPTS && is_over(since, TOOL_PATIENCE, now),
+        _ => failures >= ATTEMPTS && is_over(since, PATIENCE, now),
+    };
+    if gives_up {
+        return refuse(world, subject, restore, &BackupError { reason: error.to_string(), cause: Cause::Refused })
+            .await;
+    }
+    let status = changed(subject, |begun| {
+        (begun.preparation.failures, begun.preparation.failing_since) = (failures, Some(since));
+    })?;
+    write_status(world, subject, &status).await
+}
+
+fn may_have_swapped(subject: &Subject<'_>, begun: &Restoring) -> bool {
+    let may_have = |member: &ObservedMember| {
+        member.process == Process::Unknown
+            || member.data.doubt().is_some()
+            || begun.has_made(member.restored.as_deref())
+    };
+    begun.committed && (begun.again.is_some() || subject.observed.members.iter().any(may_have))
+}
+
+/// Records the point of no return. A cancel writes the instance and compares the status, so only one of the two succeeds.
+///
+/// If the old cluster has come close to the staged revision or Raft index, the data is staged again instead.
+pub(super) async fn commit(world: &World, subject: &Subject<'_>) -> Result<()> {
+    let (restore, begun) = (wanted(subject)?, begun(subject)?);
+    let (revision, index) = (highest_seen(world, subject, restore).await?, highest_raft_index(world, subject).await);
+    // A restore of an earlier release has no Raft index, and gets one here.
+    let is_ahead =
+        revision.saturating_add_unsigned(LEAD) <= beginning(begun) && index.saturating_add(LEAD) <= begun.raft_index;
+    let mut status = changed(subject, |begun| {
+        if is_ahead {
+            begun.committed = true;
+            (begun.preparation.failures, begun.preparation.failing_since) = (0, None);
+        } else {
+            begun.above = begun.above.max(revision);
+            begun.raft_index = begun.raft_index.max(Restoring::first_raft_index(world.clock.now(), index));
+            begun.preparation.staged.clear();
+        }
+    })?;
+    if is_ahead {
+        // A forced recovery that continued would take the restored cluster apart.
+        status.quorum = QuorumState::Held;
+    }
+    let txn = subject.unless_changed().then(records::put_status(&subject.instance.value.id, &status));
+    settled(world.store.txn(txn).await?.succeeded, "the status")
+}
+
+/// Swaps in the staged data. A member whose swap keeps failing no longer counts as staged: the restore continues without it,
+/// or stages its data again if the others are no majority.
+pub(super) async fn swap(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<()> {
+    let (id, token) = (&subject.instance.value.id, &begun(subject)?.token);
+    let (mut failed, mut last_error) = (Vec::new(), None);
+    for ordinal in ordinals {
+        if let Err(error) = world.members.swap_data(id, *ordinal, token).await {
+            failed.push(*ordinal);
+            last_error = Some(error);
+        }
+    }
+    let Some(error) = last_error else { return Ok(()) };
+    let status = changed(subject, |begun| {
+        let Preparation { failures, staged, .. } = &mut begun.preparation;
+        *failures = failures.saturating_add(1);
+        if *failures >= ATTEMPTS {
+            staged.retain(|ordinal| !failed.contains(ordinal));
+        }
+    })?;
+    write_status(world, subject, &status).await?;
+    Err(error.into())
+}
+
+/// Cleans up after a cancelled restore.
+pub(super) async fn discard(world: &World, subject: &Subject<'_>) -> Result<()> {
+    release_replaced(world, subject).await?;
+    write_status(world, subject, &Status { restore: RestoreState::None, ..subject.status.value.clone() }).await
+}
+
+/// Removes the downloaded snapshot and the staged data. Errors are only logged, so that they do not hold back repairs.
+pub(super) async fn remove_files(world: &World, subject: &Subject<'_>, restore: &str) {
+    let id = &subject.instance.value.id;
+    if let Err(error) = world.backups.drop_fetched(restore).await {
+        tracing::warn!(instance = %id, %error, "cannot remove the downloaded snapshot of a restore");
+    }
+    let reachable =
+        subject.observed.members.iter().filter(|member| member.footprint && member.process != Process::Unknown);
+    let removed = join_all(reachable.map(|member| world.members.drop_staged(id, member.ordinal))).await;
+    for error in removed.into_iter().filter_map(Result::err) {
+        tracing::warn!(instance = %id, %error, "cannot remove the staged data of a restore");
+    }
+}

@@ -1,0 +1,104 @@
+//! Quarantined and replaced data of a member whose directory is not on the file system of the root.
+//!
+//! Data cannot be renamed across file systems, so it stays in `.kept` within the member's directory. That folder outlives the
+//! member. A directory that contains nothing else is not a member.
+
+use std::{
+    fs, io,
+    path::{Path, PathBuf},
+};
+
+use super::files;
+
+const KEPT: &str = ".kept";
+/// The folder in `.kept` for quarantined data.
+pub const QUARANTINED: &str = "aside";
+/// The folder in `.kept` for data that a restore replaced.
+pub const REPLACED: &str = "replaced";
+
+/// Runs `put` with the `usual` folder. If that is on another file system, runs it with the member's own folder of this `kind`.
+/// Only a rename can tell, because a bind mount has the device number of its source.
+pub fn put(dir: &Path, kind: &str, usual: &Path, put: impl Fn(&Path) -> io::Result<()>) -> io::Result<()> {
+    match put(usual) {
+        Err(error) if error.kind() == io::ErrorKind::CrossesDevices => put(&dir.join(KEPT).join(kind)),
+        done => done,
+    }
+}
+
+/// Returns the folders of this `kind` that the members in the instance's directory `of` may have.
+pub fn folders(of: &Path, kind: &str) -> io::Result<Vec<PathBuf>> {
+    Ok(member_dirs(of)?.iter().map(|dir| dir.join(KEPT).join(kind)).collect())
+}
+
+fn member_dirs(of: &Path) -> io::Result<Vec<PathBuf>> {
+    Ok(files::names(of)?.iter().filter(|name| name.parse::<u32>().is_ok()).map(|name| of.join(name)).collect())
+}
+
+/// Whether the directory has kept data, or had some.
+pub fn exists(dir: &Path) -> bool {
+    dir.join(KEPT).is_dir()
+}
+
+fn is_members_own(name: &str) -> bool {
+    name != KEPT && name != "lost+found"
+}
+
+/// Whether the directory's member was removed.
+pub fn is_vacant(dir: &Path) -> bool {
+    exists(dir) && files::names(dir).is_ok_and(|names| !names.iter().any(|name| is_members_own(name)))
+}
+
+/// Removes a member from a directory that has to stay, because it holds kept data or is a mount point.
+pub fn vacate(dir: &Path) -> io::Result<()> {
+    // The data is renamed first, so that a crash cannot leave half of it in place.
+    let removing = dir.join(KEPT).join("removing");
+    files::make_dir(&dir.join(KEPT))?;
+    files::remove_tree(&removing)?;
+    files::absent_is_fine(fs::rename(dir.join("data"), &removing))?;
+    files::remove_tree(&removing)?;
+    for path in files::names(dir)?.iter().filter(|name| is_members_own(name)).map(|name| dir.join(name)) {
+        if path.is_dir() { files::remove_tree(&path)? } else { files::remove(&path)? }
+    }
+    Ok(())
+}
+
+/// Removes the kept data of a deleted instance, and its directories unless they are mount points.
+pub fn forget(of: &Path) -> io::Result<()> {
+    for dir in member_dirs(of)?.iter().filter(|dir| is_vacant(dir)) {
+        files::remove_tree(&dir.join(KEPT))?;
+        if fs::remove_dir(dir).is_err() {
+            files::make_dir(&dir.join(KEPT))?;
+        }
+    }
+    files::remove_empty_dir(of)
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use super::*;
+    use crate::quarantine;
+
+    #[test]
+    fn data_on_another_file_system_outlives_its_member() {
+        let root = tempfile::tempdir().unwrap();
+        let (of, usual) = (root.path().join("instance"), root.path().join("aside"));
+        let dir = of.join("0");
+        fs::create_dir_all(dir.join("data")).unwrap();
+        fs::write(dir.join("process.json"), "").unwrap();
+        let across = |folder: &Path| {
+            if folder == usual {
+                return Err(io::ErrorKind::CrossesDevices.into());
+            }
+            quarantine::put(&dir.join("data"), folder, "copy")
+        };
+        put(&dir, QUARANTINED, &usual, across).unwrap();
+        assert!(!is_vacant(&dir));
+        vacate(&dir).unwrap();
+        assert!(is_vacant(&dir));
+        assert_eq!(quarantine::all_kept(&usual, root.path(), &of).names.unwrap(), ["copy"]);
+        forget(&of).unwrap();
+        assert!(!of.exists());
+    }
+}
