@@ -11,7 +11,7 @@ import pytest
 from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import Sdk
 from support.command import cetcd
-from support.disk import mount_small_disk
+from support.disk import mount
 from support.etcd import Client
 from support.life import described, quiet
 from support.members import client_url, health, made, member_processes
@@ -112,7 +112,7 @@ def test_defragmentation_waits_for_a_running_snapshot(cluster):
 def small_server():
     server = Server()
     server.data_dir.mkdir(0o700)
-    mount_small_disk(server.data_dir, "512m")
+    mount(server.data_dir, "512m")
     try:
         if not server.data_dir.is_mount():
             pytest.skip("mounting a disk that can be filled takes root")

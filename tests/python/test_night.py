@@ -14,7 +14,7 @@ import time
 import grpc
 import pytest
 from support.command import cetcd
-from support.disk import mount_small_disk
+from support.disk import mount
 from support.etcd import Client
 from support.members import made, member_processes, wipe
 from support.server import ROOT, VERSIONS, Server
@@ -42,7 +42,7 @@ def server(version, tmp_path_factory):
     (versions / broken_patch(version) / "etcd").symlink_to("/bin/false")
     server = Server({"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_CHARGING_ON_EXPIRY": "isolate", "CETCD_LIMITS_INSTANCES_PER_REGION": "10"})
     server.data_dir.mkdir(0o700)
-    mount_small_disk(server.data_dir)
+    mount(server.data_dir, "4g")
     try:
         yield server.start()
     finally:

@@ -10,7 +10,7 @@ use std::net::SocketAddr;
 
 pub use defragmenting::Defragmenting;
 pub use halt::{Halt, Lack};
-pub use restore::{RestoreState, Restored, Restoring};
+pub use restore::{Founder, Preparation, RestoreState, Restored, Restoring};
 pub use upgrade::{FailedUpgrade, UpgradeSnapshot, UpgradeState};
 
 use jiff::Timestamp;

@@ -1,20 +1,14 @@
-"""Small disks that a test can fill, and stalls of the real disk, which are not the service's fault."""
+"""Disks: detecting their stalls, which are not the service's fault, and mounting small ones."""
 
 import ctypes
 import os
+import shutil
 import subprocess
 import threading
 import time
 
-SLOW = 0.03  # seconds for a few bytes
 CLONE_NEWNS = 0x20000
-
-
-def mount_small_disk(folder, size="4g"):
-    """Mounts a disk that can be filled, which only this process and its children see. Does nothing without root."""
-    if ctypes.CDLL(None).unshare(CLONE_NEWNS) == 0:
-        subprocess.run(["mount", "--make-rslave", "/"], check=True)
-        subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=0700", "small", folder], check=True)
+SLOW = 0.03  # seconds for a few bytes
 
 
 class Disk(threading.Thread):
@@ -42,3 +36,17 @@ class Disk(threading.Thread):
     def end(self):
         self.over.set()
         self.join()
+
+
+def mount(folder, size):
+    """Mounts a file system that only this process and its later children see. Returns False without the privilege."""
+    if ctypes.CDLL(None).unshare(CLONE_NEWNS) != 0:
+        return False
+    subprocess.run(["mount", "--make-rslave", "/"], check=True)
+    subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=0700", "small", folder], check=True)
+    return True
+
+
+def leave_free(folder, free):
+    """Resizes a file system from `mount` so that `free` bytes are left."""
+    subprocess.run(["mount", "-o", f"remount,size={shutil.disk_usage(folder).used + free}", folder], check=True)

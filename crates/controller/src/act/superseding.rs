@@ -15,7 +15,7 @@ fn earlier_attempt<'a>(subject: &Subject<'a>) -> Option<&'a Restoring> {
     let wanted = subject.instance.value.spec.requests.restore.as_ref();
     let is_superseded = wanted.is_none_or(|wanted| wanted.id != recorded.id);
     // No data is replaced before the endpoint is closed.
-    let may_have_swapped = recorded.backed_up && !subject.observed.endpoint.routed;
+    let may_have_swapped = recorded.committed && !subject.observed.endpoint.routed;
     (recorded.again.is_some() || (is_superseded && may_have_swapped)).then_some(recorded)
 }
 

@@ -217,7 +217,11 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         Action::StartMonitoring => must(everyone_well() && !state.monitored, "who is watched serves"),
         Action::CreateBackupPolicy => must(everyone_well() && !state.policy, "one policy"),
         Action::BeginRestore
+        | Action::FetchSnapshot
         | Action::BackUpReplaced
+        | Action::StageRestore { .. }
+        | Action::CommitRestore
+        | Action::DiscardRestore
         | Action::RestoreMembers { .. }
         | Action::LatchRestored { .. }
         | Action::CheckRestored
