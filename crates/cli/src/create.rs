@@ -171,8 +171,8 @@ pub fn watch(client: &Client, id: &str, limit: Duration) -> Result<()> {
             return Ok(());
         }
         // A failed step is retried for as long as its task is open.
-        if steps.iter().any(|step| step["LifeState"] == "failed")
-            && let Some(task) = super::change::tasks(client, id)?.first().filter(|task| task["LifeState"] == "failed")
+        if steps.iter().any(|step| step.life_state == StepState::Failed)
+            && let Some(task) = super::change::tasks(client, id)?.first().filter(|task| task.life_state == "failed")
         {
             display.finish();
             bail!("cannot create {id}. {}", super::change::trouble(client, task)?);
