@@ -31,7 +31,7 @@ def test_token_from_before_a_restore_is_refused_at_once(own_server, version, tmp
             for _ in range(200):
                 put(write, metadata=[("token", token)], timeout=20)
             token = dict(_fields(log_in(login, timeout=20)))[2].decode()
-            cetcd(own_server, "snapshot", "restore", "early", cluster.instance, "--replace", "--yes")
+            cetcd(own_server, "snapshot", "restore", cluster.instance, "early", "--replace", "--yes")
             with pytest.raises(grpc.RpcError) as refusal:
                 put(write, metadata=[("token", token)], timeout=20, wait_for_ready=True)
             assert "invalid auth token" in refusal.value.details()

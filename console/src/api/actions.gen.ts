@@ -478,6 +478,7 @@ export interface DescribeEtcdConfigurationResponse {
   SnapshotCount: number
   HeartbeatInterval: number
   ElectionTimeout: number
+  LeaseCheckpoints?: boolean | null
   AutoCompactionSettings?: EtcdAutoCompactionSettings | null
   SecuritySettings?: EtcdSecuritySettings | null
   Size: number
@@ -499,6 +500,7 @@ export interface DescribeEtcdCreatingProgressResponse {
 
 export interface DescribeEtcdCredentialsRequest {
   InstanceId: string
+  Temporary?: boolean | null
 }
 
 export interface DescribeEtcdCredentialsResponse {
@@ -1128,6 +1130,7 @@ export interface ModifyEtcdSettingsRequest {
   SnapshotCount?: number | null
   HeartbeatInterval?: number | null
   ElectionTimeout?: number | null
+  LeaseCheckpoints?: boolean | null
   MaintenanceWindow?: string | null
   AutoUpgrade?: string | null
   DryRun?: boolean | null

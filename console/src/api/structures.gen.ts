@@ -297,6 +297,7 @@ export interface EtcdRestoreTarget {
   SnapshotCount?: number | null
   HeartbeatInterval?: number | null
   ElectionTimeout?: number | null
+  LeaseCheckpoints?: boolean | null
 }
 
 export interface EtcdRestoreTransfer {
