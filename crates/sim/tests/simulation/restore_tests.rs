@@ -187,6 +187,7 @@ async fn an_instance_is_not_gone_while_a_restore_test_of_it_runs() {
 async fn first_restore_test_after(software: Option<Arc<dyn Software>>) -> u64 {
     let (mut world, _, _, begun) = with_endless_restore_test().await;
     world.software = software.unwrap_or(world.software);
+    world.spawner = Arc::new(cetcd_controller::TokioSpawner::default());
     let (view, follow) = View::follow(Arc::clone(&world.store)).await.unwrap();
     let controller = Controller::new(world, view, Metrics::default(), Options::default());
     let started = Instant::now();
