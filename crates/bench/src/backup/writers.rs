@@ -86,7 +86,7 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     section.rows.push(
         Row::new(format!("{what}, while a snapshot is taken ({:.0} s)", taken.seconds), ours.shown())
             .against(format!("without {}", without.shown()))
-            .ratio_to_hold(median(&ours.p99) / median(&without.p99), Target::AtMost(1.5)),
+            .ratio_to_hold(median(&ours.p99) / median(&without.p99), Target::AtMost(1.3)),
     );
     section.rows.push(
         Row::new("the same, while etcdctl snapshot save takes one", by_hand.shown())
