@@ -74,14 +74,15 @@ def test_killed_leader_is_restarted_during_a_frozen_defragmentation(cluster):
     api, leader = Sdk(server), leader_of(server, instance, certificates)
     with frozen_in_defragmentation(server, instance, a_follower(server, instance, certificates)) as frozen:
         until("the status says why", lambda: "is being defragmented" in str(health(api, instance)["MembersHealthy"]), 15)
+        shown = {member["Name"]: member["Status"] for member in described(api, instance)["Members"]}
+        assert shown[frozen.flag("name")] != "Running", shown
         leader.kill()
         until("the leader is restarted", lambda: member_processes(server, instance).get(leader.flag("name"), leader) != leader, 15)
         with Client(endpoint, certificates) as client:
             until("the cluster serves again", lambda: client.answers(2), 20)
             client.put("after", "restart")
-        shown = {member["Name"]: member["Status"] for member in described(api, instance)["Members"]}
-        assert shown[frozen.flag("name")] != "Running", shown
-    assert member_processes(server, instance)[frozen.flag("name")] == frozen
+        name = frozen.flag("name")
+        until("the frozen member is restarted too", lambda: member_processes(server, instance).get(name, frozen) != frozen, 30)
 
 
 def test_connected_clients_keep_writing_during_a_defragmentation(cluster):

@@ -40,6 +40,8 @@ pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
         return certificates::deliver(inputs)
             .or_else(|| restart::prepare(inputs))
             .or_else(|| unresponsive::restart(inputs))
+            // A restore is the way out if the members never agree.
+            .or_else(|| super::restore::prepare_in_place(inputs))
             .or_else(|| Some(Plan::wait(None, because)));
     };
     // One after the other: the one that is quarantined leaves the cluster first.

@@ -67,8 +67,11 @@ fn outside(inputs: &Inputs<'_>, record: &MemberRecord, member: Option<&ObservedM
     if member.is_some_and(|member| member.data.is_present()) && inputs.identity(record).is_none() {
         return Some(Action::Quarantine { ordinals }.because(because));
     }
-    if member.is_some_and(|member| member.footprint) {
-        return Some(Action::RemoveMembers { ordinals }.because(because));
+    if let Some(member) = member.filter(|member| member.footprint) {
+        // A restore stages data in the directory of a member that cannot join yet.
+        let holds_staged =
+            kept && member.data.is_absent() && inputs.status.restore.under_way().is_some() && !can_add(inputs);
+        return (!holds_staged).then(|| Action::RemoveMembers { ordinals }.because(because));
     }
     if !kept {
         return Some(Action::DropMember { ordinal }.because(because));

@@ -40,7 +40,8 @@ pub(super) fn put_back(inputs: &Inputs<'_>) -> Option<Plan> {
         let (ordinal, id, url) = (record.ordinal, peer.id, temporary(record));
         return Some(Action::PutPeerUrlBack { ordinal, id, url }.because(edited(record, peer)));
     }
-    Some(Plan::wait(None, Fact::PeerUrlTaken { ordinal: first.ordinal }))
+    super::restore::prepare_in_place(inputs)
+        .or_else(|| Some(Plan::wait(None, Fact::PeerUrlTaken { ordinal: first.ordinal })))
 }
 
 /// That a person changed the peer URL.

@@ -91,7 +91,8 @@ pub(super) fn outlook(inputs: &Inputs<'_>, record: &MemberRecord, member: &Obser
 /// is asked for more than whether it serves. A frozen member needs none of these cross-checks.
 pub fn is_unresponsive(status: &Status, observed: &Observed, member: &ObservedMember) -> bool {
     let runs = |member: &ObservedMember| member.process == Process::Running && member.data.is_present();
-    if !runs(member) || member.serving().is_some() || status.is_defragmenting(member.ordinal) {
+    let is_excused = status.is_defragmenting(member.ordinal) && !member.is_frozen();
+    if !runs(member) || member.serving().is_some() || is_excused {
         return false;
     }
     if observed.membership.is_some() || status.cluster_id.is_none() || member.is_frozen() {

@@ -6,6 +6,7 @@ use crate::{
     action::Action,
     activity::Activity,
     job::{Job, JobState, Purpose},
+    liveness::Liveness,
     observed::{Health, Observed, Process},
     plan::{Step, decide},
     status::Defragmenting,
@@ -46,6 +47,14 @@ fn dead_leader_is_restarted_while_a_follower_is_defragmented() {
     kill(&mut world, 2);
     (world.2.members[1].health, world.2.membership) = (Health::NotServing("no leader".to_owned()), None);
     assert_eq!(decided(&world), Step::Act(Action::RestartMembers { ordinals: vec![2] }));
+}
+
+#[test]
+fn member_that_freezes_during_its_defragmentation_is_restarted() {
+    let mut world = frozen(10);
+    start(&mut world, Action::Defragment { ordinal: 0 });
+    world.2.members[0].liveness = Some(Liveness { frozen_seconds: 10, idle_seconds: 10, stalled_seconds: 10 });
+    assert_eq!(decided(&world), Step::Act(Action::EndUnresponsive { ordinal: 0 }));
 }
 
 #[test]
