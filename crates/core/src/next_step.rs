@@ -7,6 +7,7 @@ use crate::{
     cancel::spec_without,
     clock::is_over,
     condition::{self, ConditionKind},
+    plan::restore::{awaits_backup, would_back_up},
     reason::Fact,
     recovery::QuorumState,
     status::Lack,
@@ -33,10 +34,22 @@ pub enum NextStep {
         /// The ID of its task.
         task: String,
     },
+    /// Cancel a restore that fails before it has its safety backup.
+    CancelRestore {
+        /// The ID of its task.
+        task: String,
+    },
     /// Force a new cluster from the best survivor.
     Recover,
+    /// The same while a restore waits for its safety backup. The recovery withdraws the restore.
+    RecoverBeforeRestore,
     /// Restore the newest good snapshot in place.
     Restore,
+    /// Restore in place without the safety backup, which no member can provide.
+    RestoreWithoutBackup {
+        /// The snapshot of the waiting restore, or `None` for the newest good one.
+        snapshot: Option<String>,
+    },
     /// Turn off deletion protection, so that the instance can be deleted.
     Unprotect,
     /// Delete the instance.
@@ -52,8 +65,8 @@ pub struct Situation<'a> {
     pub status: &'a Status,
     /// The open task that changes the instance.
     pub task: Option<&'a Task>,
-    /// Whether the instance has a snapshot that can be restored in place.
-    pub has_snapshot: bool,
+    /// The names of the instance's snapshots that can be restored in place.
+    pub snapshots: &'a [&'a str],
     /// The time.
     pub now: Timestamp,
 }
@@ -85,11 +98,18 @@ impl Situation<'_> {
             return Some(NextStep::SupplyPassword);
         }
         let is_restoring = status.restore_under_way(instance).is_some();
-        if status.quorum != QuorumState::Held && !is_restoring {
-            return self.without_quorum();
+        // The safety backup is the only step of a restore that needs the old cluster.
+        let needs_backup = awaits_backup(instance, status);
+        if status.quorum != QuorumState::Held && (!is_restoring || needs_backup) {
+            return match self.without_quorum() {
+                Some(NextStep::Recover) if needs_backup => Some(NextStep::RecoverBeforeRestore),
+                step => step,
+            };
         }
         let can_be_cancelled = |task: &&Task| task.is_failing() && spec_without(task, instance, Some(status)).is_ok();
-        let cancel = task.filter(can_be_cancelled).map(|task| NextStep::Cancel { task: task.id.clone() });
+        let cancel = task.filter(can_be_cancelled).map(|task| task.id.clone());
+        let cancel =
+            cancel.map(|task| if needs_backup { NextStep::CancelRestore { task } } else { NextStep::Cancel { task } });
         cancel.or(is_restoring.then_some(NextStep::Wait))
     }
 
@@ -112,7 +132,17 @@ impl Situation<'_> {
     }
 
     fn without_data(&self) -> NextStep {
-        if self.has_snapshot { NextStep::Restore } else { NextStep::Delete }
+        let Self { instance, status, snapshots, .. } = *self;
+        // The owner has already chosen a snapshot, which need not be the newest.
+        let waiting = status.restore_under_way(instance).filter(|_| awaits_backup(instance, status));
+        let chosen = waiting.map(|restore| &restore.snapshot).filter(|name| snapshots.contains(&name.as_str()));
+        if snapshots.is_empty() {
+            NextStep::Delete
+        } else if chosen.is_some() || would_back_up(instance, status) {
+            NextStep::RestoreWithoutBackup { snapshot: chosen.cloned() }
+        } else {
+            NextStep::Restore
+        }
     }
 }
 
@@ -127,9 +157,15 @@ impl NextStep {
     pub fn answers(&self, kind: ConditionKind) -> bool {
         let is_about_cluster = kind.is_about_serving() || kind == ConditionKind::Reconciled;
         match self {
-            Self::SupplyPassword | Self::Restore | Self::Unprotect | Self::Delete => is_about_cluster,
-            Self::Wait | Self::ReadLogs | Self::Renew | Self::Resume | Self::Recover => kind == ConditionKind::Quorum,
-            Self::Cancel { .. } => kind == ConditionKind::Reconciled,
+            Self::SupplyPassword
+            | Self::Restore
+            | Self::RestoreWithoutBackup { .. }
+            | Self::Unprotect
+            | Self::Delete => is_about_cluster,
+            Self::Wait | Self::ReadLogs | Self::Renew | Self::Resume | Self::Recover | Self::RecoverBeforeRestore => {
+                kind == ConditionKind::Quorum
+            }
+            Self::Cancel { .. } | Self::CancelRestore { .. } => kind == ConditionKind::Reconciled,
         }
     }
 
@@ -141,9 +177,15 @@ impl NextStep {
             Self::Renew => format!("cetcd renew {id} --months 1"),
             Self::Resume => format!("cetcd resume {id}"),
             Self::SupplyPassword => format!("cetcd auth password {id}"),
-            Self::Cancel { task } => format!("cetcd cancel {task}"),
-            Self::Recover => format!("cetcd recover {id}"),
+            Self::Cancel { task } | Self::CancelRestore { task } => format!("cetcd cancel {task}"),
+            Self::Recover | Self::RecoverBeforeRestore => format!("cetcd recover {id}"),
             Self::Restore => format!("cetcd snapshot restore {id} --latest --replace"),
+            Self::RestoreWithoutBackup { snapshot } => {
+                format!(
+                    "cetcd snapshot restore {id} {} --replace --skip-backup",
+                    snapshot.as_deref().unwrap_or("--latest")
+                )
+            }
             Self::Unprotect => format!("cetcd protect {id} --off"),
             Self::Delete => format!("cetcd delete {id}"),
         }
@@ -176,6 +218,18 @@ impl NextStep {
             Self::Cancel { .. } => [
                 "The operation is retried automatically. If it keeps failing, fix the cause shown in the reason, or undo the change with COMMAND.",
                 "系统会自动重试。若持续失败，请根据所示原因处理，或用 COMMAND 撤销此变更。",
+            ],
+            Self::CancelRestore { .. } => [
+                "The restore is retried automatically, and replaces no data until the current data is backed up. If it keeps failing, fix the cause shown in the reason, or cancel it with COMMAND. If you do not need the current data, repeat the restore with `--skip-backup`.",
+                "系统会自动重试恢复，备份好当前数据之前不会替换任何数据。若持续失败，请根据所示原因处理，或用 COMMAND 取消恢复。若不再需要当前数据，可加上 `--skip-backup` 重新恢复。",
+            ],
+            Self::RecoverBeforeRestore => [
+                "The restore cannot back up the current data, because quorum is lost. Run COMMAND to cancel the restore and restart the cluster from a surviving member, then repeat the restore. The recovery may lose the latest writes. If you do not need the current data, repeat the restore with `--skip-backup` instead.",
+                "法定人数已丢失，恢复快照之前无法备份当前数据。请执行 COMMAND 取消此次恢复，并以幸存的成员重建集群，然后重新恢复快照。强制恢复可能丢失最近的写入。若不再需要当前数据，可改为加上 `--skip-backup` 重新恢复。",
+            ],
+            Self::RestoreWithoutBackup { .. } => [
+                "No member can serve the instance's data, so it cannot be backed up before a restore. If the members cannot be brought back, run COMMAND to restore without that backup. Writes made after the snapshot are lost.",
+                "没有成员能够提供实例的数据，因此无法在恢复快照之前备份。若成员无法恢复运行，请执行 COMMAND 跳过备份直接恢复。该快照之后的写入将会丢失。",
             ],
             Self::Restore => [
                 "No member can serve the instance's data. Run COMMAND to restore the newest good snapshot. Writes made after that snapshot are lost.",

@@ -145,6 +145,14 @@ impl Client {
         parse(&self.call::<api::CreateEtcdInstance>(request).await?.instance_id)
     }
 
+    /// Restores a snapshot in place without a safety backup.
+    pub(crate) async fn restore_without_backup(&self, id: &InstanceId, name: &str) -> Result<(), Error> {
+        let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
+        let request =
+            api::RestoreEtcdSnapshotRequest { instance_id, snapshot_name, new_instance: None, skip_backup: Some(true) };
+        self.call::<api::RestoreEtcdSnapshot>(request).await.map(drop)
+    }
+
     /// Restores a snapshot into a new instance with the size and version of `wanted`.
     pub async fn restore_to_new(&self, source: &InstanceId, name: &str, wanted: &Wanted) -> Result<InstanceId, Error> {
         let target = EtcdRestoreTarget {

@@ -205,16 +205,20 @@ impl Scenario {
     /// Sends the request behind the command, and returns the name of the step.
     fn follow(&self, step: &NextStep) -> Result<&'static str, Error> {
         let password = Change::Auth { enabled: None, password: Some(BY_HAND) };
+        let newest = self.sim.state().restorable(&self.id).last().map(|one| one.name.clone()).unwrap_or_default();
         let (name, outcome) = match step {
             NextStep::Wait | NextStep::ReadLogs => ("wait", Ok(())),
             NextStep::Renew => ("renew", self.ask(&Change::Renew)),
             NextStep::Resume => ("resume", self.ask(&Change::Pause(false))),
             NextStep::SupplyPassword => ("password", self.ask(&password)),
-            NextStep::Cancel { .. } => ("cancel", block_on(self.sim.client().cancel(&self.id)).map(drop)),
-            NextStep::Recover => ("recover", self.ask(&Change::Recover)),
-            NextStep::Restore => {
-                let newest = self.sim.state().newest_restorable(&self.id).map(|snapshot| snapshot.name.clone());
-                ("restore", self.ask(&Change::Restore(newest.unwrap_or_default())))
+            NextStep::Cancel { .. } | NextStep::CancelRestore { .. } => {
+                ("cancel", block_on(self.sim.client().cancel(&self.id)).map(drop))
+            }
+            NextStep::Recover | NextStep::RecoverBeforeRestore => ("recover", self.ask(&Change::Recover)),
+            NextStep::Restore => ("restore", self.ask(&Change::Restore(newest))),
+            NextStep::RestoreWithoutBackup { snapshot } => {
+                let name = snapshot.as_ref().unwrap_or(&newest);
+                ("skip-backup", block_on(self.sim.client().restore_without_backup(&self.id, name)))
             }
             NextStep::Unprotect => ("unprotect", self.ask(&Change::Protect(false))),
             NextStep::Delete => ("delete", block_on(self.sim.client().delete(&self.id))),
@@ -246,16 +250,20 @@ impl State {
         self.audit.tasks.values().find(|task| task.instance == *id && task.is_open() && task.kind.changes_instance())
     }
 
-    fn newest_restorable(&self, id: &InstanceId) -> Option<&Snapshot> {
-        let version = &self.audit.instances.get(id)?.spec.cluster.version;
+    /// The snapshots that can be restored in place, oldest first.
+    fn restorable(&self, id: &InstanceId) -> Vec<&Snapshot> {
+        let Some(instance) = self.audit.instances.get(id) else { return Vec::new() };
+        let version = &instance.spec.cluster.version;
         let usable = self.audit.snapshots.values().filter(|one| one.instance == *id && one.is_restorable_with(version));
-        usable.max_by_key(|snapshot| snapshot.taken_at())
+        let mut usable: Vec<&Snapshot> = usable.collect();
+        usable.sort_by_key(|snapshot| snapshot.taken_at());
+        usable
     }
 
     fn next_step(&self, id: &InstanceId) -> Option<NextStep> {
         let (instance, status) = (self.audit.instances.get(id)?, self.audit.status.get(id)?);
-        let has_snapshot = self.newest_restorable(id).is_some();
-        Situation { instance, status, task: self.open_task(id), has_snapshot, now: self.clock() }.next_step()
+        let names: Vec<&str> = self.restorable(id).into_iter().map(|one| one.name.as_str()).collect();
+        Situation { instance, status, task: self.open_task(id), snapshots: &names, now: self.clock() }.next_step()
     }
 
     fn is_healthy_or_gone(&self, id: &InstanceId) -> bool {

@@ -10,7 +10,7 @@
 
 use jiff::Timestamp;
 
-use super::{Fact, Inputs, MemberRecord, Plan, corrupt, creation, restart, unresponsive};
+use super::{Fact, Inputs, MemberRecord, Plan, corrupt, creation, restart, rollback, unresponsive};
 use crate::{
     Instance, Status,
     action::Action,
@@ -78,10 +78,15 @@ fn replace(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
     if serving_restored(status, observed, begun).len() >= majority {
         return act(wanted, Action::CheckRestored);
     }
-    if let Some(wait) = await_majority(inputs).or_else(|| await_known_data(inputs)) {
+    let restored = || inputs.observed_members().filter(|(_, member)| has_it(Some(member), begun));
+    let has_majority = restored().count() >= majority;
+    if let Some(wait) = await_majority(inputs).or_else(|| await_known_data(inputs).filter(|_| !has_majority)) {
         return wait;
     }
-    let restored = || inputs.observed_members().filter(|(_, member)| has_it(Some(member), begun));
+    // The majority may need a member that crashes with the version of an unfinished upgrade.
+    if let Some(plan) = rollback::undo(inputs) {
+        return plan;
+    }
     if restored().any(|(record, member)| {
         corrupt::crashes_on_its_data(inputs, record, member) && corrupt::is_hopeless(inputs, record, member)
     }) {
@@ -97,7 +102,6 @@ fn replace(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
     };
     // Once the new cluster has started, no member gets fresh data for it: the member might forget its votes.
     let is_founded = begun.cluster_id.is_some() || restored().any(was_started);
-    let has_majority = restored().count() >= majority;
     if is_founded && !has_majority {
         return act(wanted, Action::BeginRestore);
     }
@@ -107,7 +111,9 @@ fn replace(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
             return act(wanted, Action::StopMembers { ordinals: running });
         }
         let staged = begun.staged_for(&Founder::all(status, observed));
-        let ready: Vec<u32> = lacking.iter().copied().filter(|ordinal| staged.contains(ordinal)).collect();
+        let is_known = |ordinal: &u32| observed.member(*ordinal).is_none_or(|member| member.data.doubt().is_none());
+        let ready: Vec<u32> =
+            lacking.iter().copied().filter(is_known).filter(|ordinal| staged.contains(ordinal)).collect();
         if !ready.is_empty() {
             return act(wanted, Action::RestoreMembers { ordinals: ready });
         }
@@ -179,6 +185,18 @@ fn is_lost_for_good(status: &Status) -> bool {
 fn needs_backup(status: &Status, wanted: &Restore, begun: &Restoring) -> bool {
     let is_waived = wanted.skip_backup || (!begun.preparation.has_served && is_lost_for_good(status));
     has_old_cluster(status, begun) && !begun.committed && !begun.preparation.backed_up && !is_waived
+}
+
+/// Whether a restore has begun and cannot continue without its safety backup.
+pub fn awaits_backup(instance: &Instance, status: &Status) -> bool {
+    let Some(wanted) = status.restore_under_way(instance) else { return false };
+    status.begun(wanted).is_some_and(|begun| needs_backup(status, wanted, begun))
+}
+
+/// Whether a restore in place that is requested now would need a safety backup, unless the user skips it.
+pub fn would_back_up(instance: &Instance, status: &Status) -> bool {
+    let has_own_data = status.cluster_id.is_some() && status.restore.under_way().is_none_or(Restoring::is_reversible);
+    has_own_data && status.halted(instance).is_none() && !is_lost_for_good(status)
 }
 
 /// Whether the snapshot is verified and the safety backup is taken or not needed.

@@ -1,7 +1,7 @@
 //! An upgrade that cannot be: a member that does not serve with the new version is put back, and so is each that was
 //! upgraded before it. Nothing is tried for ever.
 
-use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, unresponsive};
+use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, Step, unresponsive};
 use crate::EtcdVersion;
 
 /// How often in a row a member may end soon after its start before the version is held to be the reason. With the pauses
@@ -22,6 +22,11 @@ pub(super) fn abandon(inputs: &Inputs<'_>) -> Option<Plan> {
     let failed = Fact::DoesNotServeWith { ordinal: record.ordinal, version: spec.cluster.version.clone() };
     let because = inputs.why_down(&[record.ordinal]).and(failed);
     Some(Action::AbandonUpgrade { ordinal: record.ordinal, back_to }.because(because))
+}
+
+/// Abandons an upgrade only if that puts the member back on its former version.
+pub(super) fn undo(inputs: &Inputs<'_>) -> Option<Plan> {
+    abandon(inputs).filter(|plan| matches!(plan.step, Step::Act(Action::AbandonUpgrade { back_to: Some(_), .. })))
 }
 
 /// Whether its time is over.

@@ -9,7 +9,7 @@ use cetcd_api::actions::{
 use cetcd_core::{
     condition::{self, ConditionKind},
     reason::Fact,
-    status::{Halt, Lack},
+    status::{Halt, Lack, RestoreState, Restoring},
     task::TaskKind,
 };
 
@@ -98,9 +98,9 @@ async fn restore_withdraws_a_configuration_change() {
 async fn recovery_does_not_interrupt_a_restore_that_replaces_data() {
     let (bench, id, _) = backed_up().await;
     restore(&bench, &id).await.unwrap();
-    let mut task = Task::clone(&bench.service.changing_task(&id).unwrap());
-    task.before = None;
-    bench.write(Txn::new().then(records::put_task(&task))).await;
+    let wanted = bench.instance(&id).await.spec.requests.restore.unwrap();
+    let committed = RestoreState::UnderWay(Restoring { id: wanted.id, committed: true, ..Restoring::default() });
+    bench.set_status(&id, &Status { cluster_id: Some(7), restore: committed, ..running(3) }).await;
     let request = RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false) };
     let text = refusal(bench.ask::<RecoverEtcdInstance>(request).await, Code::OperationDenied);
     assert!(text.contains("cetcd snapshot restore"), "{text}");

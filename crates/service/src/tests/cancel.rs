@@ -16,10 +16,11 @@ use cetcd_core::{
 
 use super::*;
 
-/// The ID of the task that goes on.
+/// The ID of the only open task that changes the instance.
 fn open_task(bench: &Bench, id: &InstanceId) -> String {
     let tasks = bench.service.view.tasks_about(id);
-    let open: Vec<_> = tasks.iter().filter(|task| task.state == TaskState::Process).collect();
+    let open: Vec<_> =
+        tasks.iter().filter(|task| task.state == TaskState::Process && task.kind.changes_instance()).collect();
     assert_eq!(open.len(), 1);
     open[0].id.clone()
 }

@@ -485,6 +485,42 @@ fn member_that_missed_the_restore_is_quarantined() {
 }
 
 #[test]
+fn crashing_version_is_rolled_back_after_the_commit() {
+    let members = vec![Member { data: true, new: true, started: true, ..Member::default() }];
+    let state = State { begun: true, fetched: true, committed: true, routed: false, members, ..State::in_place(1) };
+    let (instance, mut status, mut observed) = (state.instance(), state.status(), state.observed());
+    let former = crate::EtcdVersion::new(3, 5, 1);
+    status.members[0].moved_from = Some(former.clone());
+    observed.members[0].process = Process::Exited { at: at(1), quick_exits: rollback::MOST_QUICK_ENDS };
+    let undone = Action::AbandonUpgrade { ordinal: 0, back_to: Some(former) };
+    assert_eq!(plan(&instance, &status, &observed, at(1000)), Step::Act(undone));
+}
+
+#[test]
+fn restore_without_its_backup_suggests_skipping_it() {
+    use crate::next_step::{NextStep, Situation};
+    let state = State { begun: true, fetched: true, ..State::in_place(3) };
+    let (instance, mut status) = (state.instance(), state.status());
+    status.quorum = QuorumState::Lost(QuorumLoss {
+        since: at(1),
+        joined_at: None,
+        listed: false,
+        voters: 3,
+        lost: (0..3).map(LostVoter::Member).collect(),
+        unresponsive: Vec::new(),
+        survivors: Vec::new(),
+        misplaced: Vec::new(),
+        strangers: 0,
+    });
+    let step = |snapshots: &[&str]| {
+        Situation { instance: &instance, status: &status, task: None, snapshots, now: at(1000) }.next_step()
+    };
+    assert_eq!(step(&["s", "newer"]), Some(NextStep::RestoreWithoutBackup { snapshot: Some("s".to_owned()) }));
+    assert_eq!(step(&["newer"]), Some(NextStep::Restore));
+    assert_eq!(step(&[]), Some(NextStep::Delete));
+}
+
+#[test]
 fn cancelled_restore_is_discarded() {
     let state = before("commit_restore");
     let mut instance = state.instance();
@@ -499,4 +535,21 @@ fn restore_of_an_earlier_release_continues() {
     let restore = RestoreState::UnderWay(serde_json::from_value(stored).unwrap());
     let step = plan(&state.instance(), &Status { restore, ..state.status() }, &state.observed(), at(1000));
     assert_eq!(step, Step::Act(Action::StageRestore { ordinals: vec![0, 1, 2] }));
+}
+
+#[test]
+fn unreadable_member_does_not_keep_a_restored_majority_down() {
+    let state = before("restart_members");
+    let mut observed = state.observed();
+    observed.members[2].data = Presence::Unknown(Doubt::Unobserved { since: at(999), error: "I/O error".to_owned() });
+    let step = plan(&state.instance(), &state.status(), &observed, at(1000));
+    assert_eq!(step, Step::Act(Action::RestartMembers { ordinals: vec![0, 1] }));
+}
+
+#[test]
+fn unresolved_corrupt_alarm_does_not_block_a_restore() {
+    let state = before("fetch_snapshot");
+    let observed = Observed { corrupt: true, ..state.observed() };
+    assert!(observed.membership.is_some(), "the alarm counts only with a member list");
+    assert_eq!(plan(&state.instance(), &state.status(), &observed, at(1000)), Step::Act(Action::FetchSnapshot));
 }

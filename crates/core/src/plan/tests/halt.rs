@@ -44,8 +44,8 @@ fn missing_binaries_are_still_retried() {
 fn next_step_first_removes_the_cause_of_a_refusal() {
     let (mut instance, status, _) = halted(Lack::Data);
     let steps = |instance: &Instance| {
-        [true, false].map(|has_snapshot| {
-            Situation { instance, status: &status, task: None, has_snapshot, now: at(0) }.next_step().unwrap()
+        [&["s"][..], &[]].map(|snapshots| {
+            Situation { instance, status: &status, task: None, snapshots, now: at(0) }.next_step().unwrap()
         })
     };
     assert_eq!(steps(&instance), [NextStep::Restore, NextStep::Delete]);

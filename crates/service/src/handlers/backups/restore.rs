@@ -11,7 +11,7 @@ use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
     backup::{Contents, Outline, Snapshot, SnapshotState},
     instance::{Auth, ClusterSpec, DEFAULT_SIZE, LARGEST_QUOTA, Meta, Requests, Restore, Spec},
-    recovery::QuorumState,
+    plan::restore::would_back_up,
     task::TaskKind,
 };
 
@@ -106,10 +106,10 @@ impl Service {
         .await
     }
 
-    /// Whether a restore would start with a snapshot of the present data. That needs a cluster that serves.
+    /// Whether a restore would start with a safety backup.
     fn has_data_to_back_up(&self, instance: &Instance) -> bool {
         let status = self.view.status(&instance.id);
-        status.is_none_or(|status| status.quorum == QuorumState::Held && status.halted(instance).is_none())
+        status.is_none_or(|status| would_back_up(instance, &status))
     }
 
     /// The desired state of the instance that a snapshot was taken from, as far as the caller may know it.

@@ -102,8 +102,9 @@ impl Service {
     fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
         let status = self.view.status(&instance.id).filter(|_| self.stale_since(instance).is_none())?;
         let (task, snapshots) = (self.changing_task(&instance.id), self.view.snapshots_of(&instance.id));
-        let has_snapshot = snapshots.iter().any(|one| one.is_restorable_with(&instance.spec.cluster.version));
-        Situation { instance, status: &status, task: task.as_deref(), has_snapshot, now }.next_step()
+        let usable = snapshots.iter().filter(|one| one.is_restorable_with(&instance.spec.cluster.version));
+        let names: Vec<&str> = usable.map(|one| one.name.as_str()).collect();
+        Situation { instance, status: &status, task: task.as_deref(), snapshots: &names, now }.next_step()
     }
 
     fn next_command(&self, instance: &Instance, worst: &Condition, now: Timestamp) -> String {
