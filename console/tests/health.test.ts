@@ -57,7 +57,7 @@ describe('labels match the Rust sources', () => {
   })
 
   test('for tasks and steps', () => {
-    for (const [name, title] of found('cetcd/src/cli/titles.rs', /"(\w+)" => "(.*)",$/gm))
+    for (const [name, title] of found('cli/src/titles.rs', /"(\w+)" => "(.*)",$/gm))
       expect([en.word('task', name), en.word('step', name)]).toContain(title)
   })
 

@@ -247,7 +247,7 @@ def test_all_restores_each_lost_instance_from_its_newest_usable_snapshot(own_ser
         assert "no good snapshot" in lines["bare"]["Detail"]
         until("the restored instance serves", lost.answers)
         assert (lost.get("state"), alive.get("state")) == ("unrecorded", "newer than any snapshot")
-    assert f"cetcd snapshot restore {instances['bare'][0]} --latest --replace" in cetcd(server, "status")
+    assert f"cetcd delete {instances['bare'][0]}" in cetcd(server, "status"), "a restore would be refused without a snapshot"
 
 
 @pytest.mark.timeout(600)

@@ -237,10 +237,10 @@ impl NextStep {
             ],
             Self::Unprotect => [
                 "The instance cannot run and has no usable snapshot. If you cannot fix the cause, turn off deletion protection with COMMAND, then delete the instance.",
-                "实例无法运行，也没有可用的快照。若无法排除原因，请用 COMMAND 关闭删除保护，再删除实例。",
+                "实例无法运行，也没有可用的快照。若备份存储中有未列出的快照，可用 `cetcd snapshot adopt` 重新登记。若无法排除原因，请用 COMMAND 关闭删除保护，再删除实例。",
             ],
             Self::Delete => [
-                "The instance cannot run and has no usable snapshot. If you cannot fix the cause, delete it with COMMAND.",
+                "The instance cannot run and has no usable snapshot. If backup storage has snapshots that are not listed, register them with `cetcd snapshot adopt`. If you cannot fix the cause, delete it with COMMAND.",
                 "实例无法运行，也没有可用的快照。若无法排除原因，请用 COMMAND 删除实例。",
             ],
         };
