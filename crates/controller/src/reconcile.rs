@@ -57,6 +57,11 @@ pub enum Reconciled {
     Gone,
 }
 
+/// Whether a restore waits for quorum to take its safety backup. That wait has no limit and may need the owner.
+pub(crate) fn is_restore_blocked(instance: &Instance, status: &Status) -> bool {
+    status.quorum.loss().is_some() && cetcd_core::plan::restore::awaits_backup(instance, status)
+}
+
 /// Brings one instance to what is wanted of it, a reconciliation at a time. It holds nothing that it could not lose.
 pub struct Reconciler {
     world: World,
@@ -193,7 +198,9 @@ impl Reconciler {
                     self.failure.clear();
                 }
                 let is_soon = until.is_some_and(|until| until > now && until.duration_since(now) <= SOON);
-                let is_restoring = status.value.restore.under_way().is_some() && status.value.halt.is_none();
+                let is_restoring = status.value.restore.under_way().is_some()
+                    && status.value.halt.is_none()
+                    && !is_restore_blocked(&instance.value, &status.value);
                 let is_brief = is_unconfirmed || is_soon || is_restoring;
                 Ok(if is_brief { Reconciled::WaitingBriefly } else { Reconciled::Waiting })
             }

@@ -28,6 +28,7 @@ use crate::{
     Error, Result, World,
     observe::{Memory, observe},
     reading::Reading,
+    reconcile::is_restore_blocked,
 };
 
 /// How long a restore test waits that found no place: others are at it, and meanwhile a snapshot may become due.
@@ -399,9 +400,11 @@ fn goes_before_a_restore_test(next: &Next, seen: &Records) -> bool {
     }
 }
 
-/// Whether snapshots can be asked of the instance's cluster.
+/// Whether snapshots are taken, tested and collected. A restore suspends this unless it is blocked: the owner then needs to
+/// know which snapshots can be restored.
 fn is_ready(instance: &Instance, status: &Status) -> bool {
-    !instance.spec.requests.deleting && status.restore_under_way(instance).is_none()
+    let is_blocked = is_restore_blocked(instance, status);
+    !instance.spec.requests.deleting && (status.restore_under_way(instance).is_none() || is_blocked)
 }
 
 fn named<'a>(seen: &'a Records, name: &str) -> Result<&'a Record<Snapshot>> {
