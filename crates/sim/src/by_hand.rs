@@ -100,7 +100,11 @@ impl State {
                 self.move_peer(id, peer, &[nowhere]) && done
             }),
             Edit::UrlTaken => other.is_some_and(|other| {
-                self.host.remove_peer(id, other.id, 500, now).is_ok() && self.move_peer(id, &one, &other.urls)
+                // Without a leader, etcd would refuse the update that follows the removal.
+                let leads = self.host.clusters[id].leader == Some(other.id);
+                (!leads || self.host.move_leader(id, one.id, now).is_ok())
+                    && self.host.remove_peer(id, other.id, 500, now).is_ok()
+                    && self.move_peer(id, &one, &other.urls)
             }),
             Edit::UrlsSwapped => other.is_some_and(|other| {
                 self.move_peer(id, &one, &[nowhere])
