@@ -179,6 +179,8 @@ def test_every_expression_of_rules_and_dashboards_has_data_from_a_live_cluster(w
     prom = Prom(api, only(api))
     rules = dict(rule_expressions(prom))
     assert len(rules) > 30, rules
+    # Its metrics exist only with `tls.cert`. test_certificate_expiry.py checks them.
+    del rules["CetcdApiCertificateExpiring"]
     panels = list(dashboard_expressions(ROOT / "deploy/grafana", instance))
     assert len(panels) > 30
     for name, expression in [*rules.items(), *panels]:

@@ -325,6 +325,9 @@ pub(crate) fn after_handover(
             all.outgoing = Some(std::mem::replace(&mut all.authority, authority));
             switch_peers(issuer, instance, status, &mut all, former, now)?;
             rotation.overlap_since = Some(now);
+            // A disaster recovery can end a rotation's task early. A request accepted since then is served by this CA too,
+            // because no credentials of it were handed out yet.
+            rotation.begun = instance.spec.requests.credentials.rotations;
         }
         (Handover::Overlap, Handover::Withdrawn) => {
             for member in &status.members {

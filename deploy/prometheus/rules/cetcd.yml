@@ -90,7 +90,8 @@ groups:
         # In the last 30 days, or in the last quarter of a shorter lifetime.
         expr: >-
           cetcd_api_certificate_end_timestamp_seconds - time()
-          < clamp_max((cetcd_api_certificate_end_timestamp_seconds - cetcd_api_certificate_start_timestamp_seconds) / 4, 2592000)
+          - clamp_max((cetcd_api_certificate_end_timestamp_seconds - cetcd_api_certificate_start_timestamp_seconds) / 4, 2592000)
+          < 0
         for: 5m
         labels: { severity: warning }
         annotations:
