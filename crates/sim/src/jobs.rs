@@ -1,6 +1,6 @@
 //! Scenarios of long actions that hang and of full disks.
 //!
-//! The main property: a dead member with intact data is restarted within [`RESTART_BOUND`], whatever else is under way.
+//! The main property: a dead member with intact data is restarted within `RESTART_BOUND`, whatever else is under way.
 
 use std::{
     collections::{BTreeMap, BTreeSet},

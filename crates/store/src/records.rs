@@ -13,7 +13,7 @@
 //! | `/events/{id}/{place}` | [`Event`](cetcd_core::Event)s, see [`crate::events`] | the controller |
 //! | `/alerts/{webhook}/{alert}` | an alert that a webhook received, and not its end yet | the delivery of alerts |
 //! | `/secrets/{id}/{name}` | sealed bytes | both |
-//! | `/secrets/{id}/issued/{serial}` | [`IssuedCertificate`](crate::issued::IssuedCertificate), sealed | the API |
+//! | `/secrets/{id}/issued/{serial}` | [`IssuedCertificate`], sealed | the API |
 //! | `/addresses/{ip:port}` | ID of the instance, or of the Prometheus instance, that holds it; or `metrics-proxy` | the controller |
 //! | `/prometheus/{prom}` | [`Prometheus`], desired state | the API |
 //! | `/prometheus-status/{prom}` | [`PrometheusStatus`]; of those too that run elsewhere | the controller |

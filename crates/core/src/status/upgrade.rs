@@ -56,7 +56,7 @@ impl From<UpgradeState> for Stored {
 /// An upgrade that was abandoned, since a member did not serve with the new version.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FailedUpgrade {
-    /// Which of [`Spec::upgrades`](crate::instance::Spec::upgrades).
+    /// Which of [`Spec::upgrades`](crate::instance::Requests::upgrades).
     pub upgrade: u64,
     /// What it was to.
     pub version: EtcdVersion,
@@ -84,7 +84,7 @@ impl FailedUpgrade {
 pub struct UpgradeSnapshot {
     /// The version that was upgraded to.
     pub version: EtcdVersion,
-    /// Which of [`Spec::upgrades`](crate::instance::Spec::upgrades) it was taken for; 0 where an earlier release took it.
+    /// Which of [`Spec::upgrades`](crate::instance::Requests::upgrades) it was taken for; 0 where an earlier release took it.
     #[serde(default)]
     pub upgrade: u64,
     /// What it is called among the backups; one that an earlier release took has its path on the machine here.
