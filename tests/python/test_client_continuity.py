@@ -2,6 +2,7 @@
 
 import resource
 import socket
+import threading
 from contextlib import ExitStack
 
 import grpc
@@ -36,6 +37,33 @@ def test_token_from_before_a_restore_is_refused_at_once(own_server, version, tmp
                 put(write, metadata=[("token", token)], timeout=20, wait_for_ready=True)
             assert "invalid auth token" in refusal.value.details()
     cluster.guarded_by(PASSWORD)
+
+
+@pytest.mark.timeout(300)
+def test_slow_requests_survive_a_rolling_restart(own_server, tmp_path):
+    instance, etcd, certificates = made(own_server, "v3.5.16", tmp_path, size=3)
+    failures, answers, over = [], [], threading.Event()
+    with Client(etcd["Endpoint"], certificates) as client:
+        # etcd hashes the password for tens of milliseconds, and sends nothing meanwhile.
+        request = _field(1, b"somebody") + _field(2, PASSWORD.encode())
+        client.channel.unary_unary("/etcdserverpb.Auth/UserAdd")(request, timeout=20)
+        change_password = client.channel.unary_unary("/etcdserverpb.Auth/UserChangePassword")
+
+        def keep_asking():
+            while not over.is_set():
+                try:
+                    answers.append(change_password(request, timeout=20))
+                except grpc.RpcError as failure:
+                    failures.append(failure.details())
+
+        asking = threading.Thread(target=keep_asking)
+        asking.start()
+        try:
+            cetcd(own_server, "restart", instance)
+        finally:
+            over.set()
+            asking.join()
+    assert answers and failures == []
 
 
 @pytest.mark.timeout(300)

@@ -10,6 +10,7 @@ mod bulk;
 pub mod client;
 pub mod edit;
 mod error;
+mod in_flight;
 mod metrics;
 mod operate;
 mod pace;

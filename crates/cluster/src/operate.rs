@@ -226,9 +226,8 @@ impl ClusterAdmin for ClusterClient {
         crate::peer::serves_peers(peer, certificates, longest).await
     }
 
-    async fn have_passed_on(&self, members: &[Target], longest: Duration) -> bool {
-        // A read takes the same way to the leader, after what came before it.
-        join_all(members.iter().map(|member| self.probe_briefly(member, longest))).await.iter().all(Result::is_ok)
+    async fn await_requests(&self, members: &[Target], longest: Duration) -> bool {
+        tokio::time::timeout(longest, join_all(members.iter().map(|member| self.await_in_flight(member)))).await.is_ok()
     }
 
     async fn add_member(&self, through: &[Target], peer_url: &str, learner: bool) -> Result<u64> {

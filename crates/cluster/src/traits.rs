@@ -97,9 +97,9 @@ pub trait ClusterAdmin: ClusterReader {
     /// own.
     async fn serves_peers(&self, peer: SocketAddr, certificates: &MemberCertificates, longest: Duration) -> bool;
 
-    /// Waits until each of `members` has passed on to the leader what it was asked before; false where one has not within
-    /// `longest`.
-    async fn have_passed_on(&self, members: &[Target], longest: Duration) -> bool;
+    /// Waits until `members` have finished the client requests that they are working on. Returns false if that takes
+    /// longer than `longest`. Watches, locks and elections do not count.
+    async fn await_requests(&self, members: &[Target], longest: Duration) -> bool;
 
     /// Adds a member that serves its peers at `peer_url`, and answers its ID. Where a member with that URL is
     /// there already, its ID, whether it is a learner or not. etcd 3.3 has no learners and adds a voter: a cluster of one

@@ -520,3 +520,31 @@ async fn a_quiet_member_from_before_3_6_starts_as_3_7_once_its_log_was_aged() {
     let found = client(&member.target).await.get("kept", None).await.unwrap();
     assert_eq!(found.kvs()[0].value_str().unwrap(), "since before");
 }
+
+#[tokio::test]
+async fn a_request_in_flight_is_awaited() {
+    for_each(one_of_each(), |version| async move {
+        let admin = &admin();
+        let (specs, control_plane) = specs(&version, 2, true);
+        let mut members: Vec<_> = specs.iter().map(|spec| Member::launch(spec, &control_plane)).collect();
+        for member in &mut members {
+            member.serving(admin).await;
+        }
+        let first = [members[0].target.clone()];
+        let mut writer = client(&first[0]).await;
+        assert!(admin.await_requests(&first, Duration::from_secs(30)).await);
+
+        // Without a quorum, a put stays in flight until etcd's timeout of 7 s.
+        members[1].signal(Signal::STOP);
+        let put = tokio::spawn(async move { writer.put("key", "value", None).await });
+        let is_started =
+            |line: &str| line.starts_with(r#"grpc_server_started_total{grpc_method="Put""#) && line.ends_with(" 1");
+        while !admin.metrics(&first[0]).await.unwrap().lines().any(is_started) {
+            assert!(!put.is_finished());
+        }
+        assert!(!admin.await_requests(&first, Duration::from_millis(200)).await);
+        members[1].signal(Signal::CONT);
+        assert!(admin.await_requests(&first, Duration::from_secs(30)).await);
+    })
+    .await;
+}

@@ -34,6 +34,7 @@ use cetcd_store::{
 use futures::future::join_all;
 use tokio::sync::broadcast;
 
+use self::endpoint::Disruption;
 use crate::{
     Error, Result, World,
     certificate_cache::Certificates,
@@ -42,10 +43,6 @@ use crate::{
     place, reading,
 };
 
-/// How long clients are held back at the most while another member becomes the leader.
-const LONGEST_TRANSFER: Duration = Duration::from_millis(800);
-/// How much of it followers may take to pass on what they were asked. One that is slower must not keep the rest waiting.
-const LONGEST_PASSING_ON: Duration = Duration::from_millis(300);
 /// How long a founder may take until it serves its peers. It is a tenth of that on an idle machine.
 const LONGEST_FOUNDING: Duration = Duration::from_secs(2);
 /// The same of a member that reads its database first.
@@ -106,15 +103,8 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::RemoveFromCluster { ordinal, id } => members::remove(world, subject, *ordinal, *id).await,
         Action::MoveLeader { from, id, .. } => {
             let from = subject.target(*from)?;
-            let transfer = async {
-                // A leader that transfers leadership drops what followers pass on to it, and their clients wait in vain for seconds.
-                if !world.admin.have_passed_on(&subject.targets(), LONGEST_PASSING_ON).await {
-                    let id = &subject.instance.value.id;
-                    tracing::info!(instance = %id, "some members did not respond in time; transferring leadership anyway");
-                }
-                Ok(world.admin.move_leader(&from, *id).await?)
-            };
-            endpoint::while_paused(world, subject, LONGEST_TRANSFER, None, transfer).await
+            let transfer = async { Ok(world.admin.move_leader(&from, *id).await?) };
+            endpoint::while_paused(world, subject, Disruption::LeaderChange, transfer).await
         }
         Action::RollMember { ordinal } => members::roll(world, subject, *ordinal).await,
         Action::MoveClients { ordinal } => members::move_clients(world, subject, *ordinal).await,

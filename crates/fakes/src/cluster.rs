@@ -180,7 +180,7 @@ impl ClusterAdmin for FakeCluster {
         true
     }
 
-    async fn have_passed_on(&self, _: &[Target], _: Duration) -> bool {
+    async fn await_requests(&self, _: &[Target], _: Duration) -> bool {
         true
     }
 

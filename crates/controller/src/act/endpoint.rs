@@ -2,11 +2,20 @@
 
 use std::{future::Future, net::SocketAddr, time::Duration};
 
-use cetcd_core::{internet::PublicRoute, plan::serving_clients};
+use cetcd_core::{InstanceId, internet::PublicRoute, plan::serving_clients};
 use cetcd_runtime::EndpointSpec;
 
 use super::{Subject, required};
 use crate::{Result, World};
+
+/// The longest pause of clients.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The part of a pause that may be spent waiting for requests. The change needs the rest.
+const PAUSED_WAIT: Duration = Duration::from_millis(400);
+/// How long slower requests are awaited between two pauses.
+const RESUMED_WAIT: Duration = Duration::from_secs(1);
+/// Repairs wait during the attempts, so there are few.
+const ATTEMPTS: u32 = 3;
 
 /// Makes the endpoint pass connections to `backends` and no others, and be open to the public as `public` says.
 pub(super) async fn serve(
@@ -24,26 +33,58 @@ pub(super) async fn serve(
     Ok(world.endpoints.ensure(&spec).await?)
 }
 
-/// Does `change` while no request of a client is on its way, as far as that can be had: clients that do not come
-/// through the endpoint, or an endpoint that cannot be held, are no reason not to go on.
+/// A change that makes etcd lose the requests that it is working on.
+#[derive(Clone, Copy)]
+pub(super) enum Disruption {
+    /// A stopping member of some versions aborts its own requests.
+    MemberStop { ordinal: u32 },
+    /// A leader that steps down drops the requests that any follower has forwarded to it.
+    LeaderChange,
+}
+
+/// Pauses the clients, waits for their requests in flight, and makes `change`.
 ///
-/// Clients are held back for `longest` at the most. Where the change ends the member that serves at `leaving`, they go on as
-/// soon as it has said goodbye to them, which is long before its process ends.
+/// The change is made in any case: if the endpoint cannot be paused, or if requests are still in flight in the last
+/// attempt. When a member stops, the endpoint resumes by itself as soon as that member has sent GOAWAY.
 pub(super) async fn while_paused(
     world: &World,
     subject: &Subject<'_>,
-    longest: Duration,
-    leaving: Option<SocketAddr>,
+    disruption: Disruption,
     change: impl Future<Output = Result<()>>,
 ) -> Result<()> {
+    if !subject.observed.endpoint.serving {
+        return change.await;
+    }
     let id = &subject.instance.value.id;
-    let held = subject.observed.endpoint.serving;
-    if held && let Err(error) = world.endpoints.pause(id, longest, leaving).await {
-        tracing::info!(instance = %id, %error, "cannot pause clients");
+    let (leaving, affected) = match disruption {
+        Disruption::LeaderChange => (None, subject.targets()),
+        Disruption::MemberStop { ordinal } => {
+            let is_serving = subject.observed.member(ordinal).is_some_and(|member| member.serving().is_some());
+            let target = subject.target(ordinal).ok().filter(|_| is_serving);
+            (subject.status.value.member(ordinal).map(|record| record.client), Vec::from_iter(target))
+        }
+    };
+    for attempt in 1..=ATTEMPTS {
+        if let Err(error) = world.endpoints.pause(id, PAUSE, leaving).await {
+            tracing::info!(instance = %id, %error, "cannot pause clients");
+        }
+        if world.admin.await_requests(&affected, PAUSED_WAIT).await {
+            break;
+        }
+        if attempt == ATTEMPTS {
+            tracing::warn!(instance = %id, "continuing although slow requests are in flight; they may fail");
+            break;
+        }
+        resume(world, id).await;
+        world.admin.await_requests(&affected, RESUMED_WAIT).await;
     }
     let outcome = change.await;
-    if held && let Err(error) = world.endpoints.resume(id).await {
+    resume(world, id).await;
+    outcome
+}
+
+async fn resume(world: &World, id: &InstanceId) {
+    if let Err(error) = world.endpoints.resume(id).await {
         tracing::info!(instance = %id, %error, "cannot resume clients; they stay paused until the endpoint's timeout");
     }
-    outcome
 }

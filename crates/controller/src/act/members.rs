@@ -1,7 +1,5 @@
 //! Changing the cluster's members, and what a member runs with.
 
-use std::time::Duration;
-
 use cetcd_core::{
     EtcdVersion,
     health::why_down,
@@ -14,11 +12,8 @@ use cetcd_core::{
 use cetcd_runtime::Stop;
 use cetcd_store::{Compare, records};
 
-use super::{Subject, endpoint, required, settled, start_members, write_status};
+use super::{Disruption, Subject, endpoint, required, settled, start_members, write_status};
 use crate::{Result, World, place};
-
-/// How long clients are held back at the most while a member ends.
-const LONGEST: Duration = Duration::from_secs(1);
 
 /// Adds the member to the cluster, without a vote where the version knows that.
 pub(super) async fn add(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
@@ -80,26 +75,14 @@ pub(super) async fn remove(world: &World, subject: &Subject<'_>, ordinal: u32, i
         world.admin.remove_member(&through, id).await?;
         Ok(world.members.stop(&subject.instance.value.id, ordinal, Stop::Gracefully).await?)
     };
-    without_requests(world, subject, ordinal, leave).await
+    endpoint::while_paused(world, subject, Disruption::MemberStop { ordinal }, leave).await
 }
 
 /// Ends a member's process while its clients are held back.
 async fn end(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
     let id = &subject.instance.value.id;
     let stop = async { Ok(world.members.stop(id, ordinal, Stop::Gracefully).await?) };
-    without_requests(world, subject, ordinal, stop).await
-}
-
-/// Does `change`, which ends the member, while its clients are held back: it says goodbye to them while none of their
-/// requests is on its way, so that each is sent to another member.
-async fn without_requests(
-    world: &World,
-    subject: &Subject<'_>,
-    ordinal: u32,
-    change: impl Future<Output = Result<()>>,
-) -> Result<()> {
-    let leaving = subject.status.value.member(ordinal).map(|record| record.client);
-    endpoint::while_paused(world, subject, LONGEST, leaving, change).await
+    endpoint::while_paused(world, subject, Disruption::MemberStop { ordinal }, stop).await
 }
 
 /// Restarts a member that is to leave, so that its clients go to another. One of two voters is missed from its end to its

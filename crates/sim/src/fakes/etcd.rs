@@ -373,7 +373,7 @@ impl ClusterAdmin for SimEtcd {
         true
     }
 
-    async fn have_passed_on(&self, _members: &[Target], _longest: Duration) -> bool {
+    async fn await_requests(&self, _members: &[Target], _longest: Duration) -> bool {
         // No client's request is on its way here.
         true
     }

@@ -1,0 +1,57 @@
+//! Waiting for the requests that a member is working on.
+//!
+//! The endpoint cannot tell a slow request from none, because it sees only encrypted bytes. etcd's own counters can.
+
+use std::time::Duration;
+
+use crate::{ClusterClient, ClusterReader, Target};
+
+const POLL_EVERY: Duration = Duration::from_millis(10);
+
+/// The services whose unary calls finish by themselves. A lock or an election can wait for ever.
+const SERVICES: [&str; 3] = ["etcdserverpb.KV", "etcdserverpb.Lease", "etcdserverpb.Auth"];
+
+impl ClusterClient {
+    /// Returns once the member has finished as many requests as it had started when this was called. Requests that
+    /// arrive later, from clients that bypass the endpoint, therefore cannot prolong the wait.
+    ///
+    /// Also returns if the metrics cannot be read, because there is then nothing to wait for.
+    pub(crate) async fn await_in_flight(&self, member: &Target) {
+        let mut started = None;
+        while let Ok(metrics) = self.metrics(member).await {
+            let started = *started.get_or_insert_with(|| total(&metrics, "grpc_server_started_total"));
+            if total(&metrics, "grpc_server_handled_total") >= started {
+                return;
+            }
+            tokio::time::sleep(POLL_EVERY).await;
+        }
+    }
+}
+
+/// Sums a gRPC counter over the unary calls of [`SERVICES`].
+fn total(metrics: &str, counter: &str) -> f64 {
+    let samples = metrics.lines().filter_map(|line| line.strip_prefix(counter)?.strip_prefix('{')?.rsplit_once("} "));
+    samples
+        .filter(|(labels, _)| labels.contains(r#"grpc_type="unary""#))
+        .filter(|(labels, _)| SERVICES.iter().any(|service| labels.contains(service)))
+        .filter_map(|(_, value)| value.parse::<f64>().ok())
+        .sum()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_requests_that_finish_by_themselves_are_counted() {
+        let metrics = r#"# TYPE grpc_server_started_total counter
+grpc_server_started_total{grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 1.000002e+06
+grpc_server_started_total{grpc_method="LeaseGrant",grpc_service="etcdserverpb.Lease",grpc_type="unary"} 3
+grpc_server_started_total{grpc_method="LeaseKeepAlive",grpc_service="etcdserverpb.Lease",grpc_type="bidi_stream"} 10
+grpc_server_started_total{grpc_method="Lock",grpc_service="v3lockpb.Lock",grpc_type="unary"} 100
+grpc_server_handled_total{grpc_code="OK",grpc_method="Put",grpc_service="etcdserverpb.KV",grpc_type="unary"} 7
+"#;
+        assert_eq!(total(metrics, "grpc_server_started_total").to_string(), "1000005");
+        assert_eq!(total(metrics, "grpc_server_handled_total").to_string(), "7");
+    }
+}
