@@ -1,6 +1,10 @@
 //! How long connected clients stall while three members are defragmented, against `etcdctl defrag --cluster`.
 
-use std::time::{Duration, Instant};
+use std::{
+    error::Error,
+    iter::successors,
+    time::{Duration, Instant},
+};
 
 use anyhow::{Context, Result, bail};
 use serde_json::json;
@@ -30,6 +34,8 @@ struct Round {
     /// The longest time that a client went without an acknowledged put, apart from its own pause.
     longest_stall: Duration,
     failed_puts: u64,
+    /// Puts that a stopping member declined with GOAWAY, and that were sent again.
+    resent_puts: u64,
 }
 
 /// Fills a cluster, then defragments it in both ways in turn.
@@ -71,6 +77,8 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
             .against(format!("etcdctl defrag --cluster {}", failed(&by_hand)))
             .figure_to_hold(number(failed(&ours)), "puts", Target::AtMost(0.0)),
     );
+    let resent: u64 = ours.iter().map(|round| round.resent_puts).sum();
+    section.rows.push(Row::new("puts sent again after a GOAWAY, in all rounds", resent.to_string()));
     section.sample("defrag_stall_seconds", &stalls(&ours));
     section.sample("by_hand_defrag_stall_seconds", &stalls(&by_hand));
     Ok(section)
@@ -108,6 +116,7 @@ async fn while_writing<T>(instance: &Instance, work: impl Future<Output = Result
         let round = round?;
         all.longest_stall = all.longest_stall.max(round.longest_stall);
         all.failed_puts += round.failed_puts;
+        all.resent_puts += round.resent_puts;
     }
     Ok(all)
 }
@@ -115,7 +124,12 @@ async fn while_writing<T>(instance: &Instance, work: impl Future<Output = Result
 async fn write(mut client: etcd_client::Client, key: String, stop: CancellationToken) -> Round {
     let (mut round, mut waiting_since) = (Round::default(), Instant::now());
     while !stop.is_cancelled() {
-        let is_acknowledged = client.put(key.as_str(), [b'v'; 256], None).await.is_ok();
+        let mut result = client.put(key.as_str(), [b'v'; 256], None).await;
+        if result.as_ref().is_err_and(was_not_processed) {
+            round.resent_puts += 1;
+            result = client.put(key.as_str(), [b'v'; 256], None).await;
+        }
+        let is_acknowledged = result.is_ok();
         round.longest_stall = round.longest_stall.max(waiting_since.elapsed());
         round.failed_puts += u64::from(!is_acknowledged);
         tokio::time::sleep(PAUSE).await;
@@ -124,4 +138,13 @@ async fn write(mut client: etcd_client::Client, key: String, stop: CancellationT
         }
     }
     round
+}
+
+/// Whether the member's GOAWAY says that it never processed the request. The official gRPC libraries send such a request
+/// once more by themselves (a "transparent retry"). tonic leaves that to its caller.
+fn was_not_processed(error: &etcd_client::Error) -> bool {
+    let etcd_client::Error::GRpcStatus(status) = error else { return false };
+    successors(status.source(), |&cause| cause.source())
+        .filter_map(|cause| cause.downcast_ref::<h2::Error>())
+        .any(|cause| cause.is_go_away() && cause.is_remote() && cause.reason() == Some(h2::Reason::NO_ERROR))
 }
