@@ -30,6 +30,19 @@ pub struct Limits {
     pub groups: Vec<PathBuf>,
     /// Why the limits that were asked for are not in force.
     pub unlimited: Option<String>,
+    /// The requested limits. Earlier releases did not record them.
+    #[serde(default)]
+    pub resources: Option<Resources>,
+}
+
+impl Limits {
+    /// Whether the limits were dropped because a version 2 group lost its controllers. On systemd 258 and later,
+    /// `deploy/systemd/release-cgroups` disables them whenever the service stops.
+    pub fn were_dropped(&self) -> bool {
+        self.groups.iter().any(|group| {
+            fs::read_to_string(group.join("cgroup.controllers")).is_ok_and(|on| !has(&on, "cpu") || !has(&on, "memory"))
+        })
+    }
 }
 
 /// The groups to make, and what to write into their files.
@@ -57,9 +70,10 @@ impl Cgroups {
     ) -> Limits {
         let wanted = match self.wanted(member, resources) {
             Ok(wanted) => wanted,
-            Err(reason) => return Limits { groups: Vec::new(), unlimited: Some(reason) },
+            Err(reason) => return Limits { unlimited: Some(reason), ..Limits::default() },
         };
-        let mut limits = Limits { groups: wanted.iter().map(|wanted| wanted.group.clone()).collect(), unlimited: None };
+        let groups = wanted.iter().map(|wanted| wanted.group.clone()).collect();
+        let mut limits = Limits { groups, unlimited: None, resources: Some(resources) };
         let done = remember(&limits)
             .map_err(|error| format!("cannot save the paths of the member's cgroups to disk: {error}"));
         limits.unlimited =
@@ -299,7 +313,7 @@ mod tests {
         fs::create_dir_all(group(&cgroups)).unwrap();
         fs::create_dir_all(group(&another)).unwrap();
         let groups = vec![group(&cgroups), group(&another), root.path().join("cetcd")];
-        cgroups.remove(&Limits { groups, unlimited: None }).unwrap();
+        cgroups.remove(&Limits { groups, ..Limits::default() }).unwrap();
         assert!(!root.path().join(&cgroups.own).exists());
         assert!(group(&another).exists());
     }

@@ -47,14 +47,17 @@ impl ProcessMembers {
 
     /// Finds the processes of members that were not known.
     async fn adopt(&self, found: BTreeSet<(InstanceId, u32)>, marked: &[cetcd_host::Marked]) -> Result<(), Error> {
-        let members = found.into_iter().map(|(instance, ordinal)| self.member(&instance, ordinal));
-        let unsure: Vec<_> = members.filter(|member| !member.find(marked)).collect();
+        let members: Vec<_> = found.into_iter().map(|(instance, ordinal)| self.member(&instance, ordinal)).collect();
+        let unsure: Vec<_> = members.iter().filter(|member| !member.find(marked)).collect();
         if !unsure.is_empty() {
             tokio::time::sleep(RECHECK_AFTER).await;
             let marked = blocking(super::spawn::marked).await.map_err(Error::io("list the processes"))?;
             for member in unsure {
                 member.find(&marked);
             }
+        }
+        for member in &members {
+            member.restore_limits(&self.cgroups).await;
         }
         Ok(())
     }

@@ -209,6 +209,24 @@ impl Member {
         blocking(write).await.map_err(failed)
     }
 
+    /// Sets the limits of an adopted process again if they were dropped while the service was stopped.
+    pub async fn restore_limits(&self, cgroups: &Arc<Cgroups>) {
+        let Some(pid) = self.process.pid() else { return };
+        let limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        let resources = limits.resources;
+        if !blocking(move || Ok(limits.were_dropped())).await.unwrap_or(true) {
+            return;
+        }
+        if let Some(resources) = resources {
+            self.limit(pid, resources, cgroups).await;
+        } else {
+            let mut known = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
+            known.unlimited.get_or_insert_with(|| {
+                "its limits were dropped when the service stopped; run `cetcd restart` to set them again".to_owned()
+            });
+        }
+    }
+
     async fn limit(&self, pid: i32, resources: Resources, cgroups: &Arc<Cgroups>) {
         let (cgroups, name, path) = (Arc::clone(cgroups), self.name.clone(), limits_path(self.dir()));
         let limited = blocking(move || {
@@ -217,8 +235,8 @@ impl Member {
             remember(&limits).map(|()| limits)
         });
         let limits = limited.await.unwrap_or_else(|error| Limits {
-            groups: Vec::new(),
             unlimited: Some(format!("cannot save the paths of the member's cgroups to disk: {error}")),
+            ..Limits::default()
         });
         let mut known = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(reason) = limits.unlimited.as_ref().filter(|reason| known.unlimited.as_ref() != Some(*reason)) {

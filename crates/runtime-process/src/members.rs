@@ -34,7 +34,7 @@ pub struct ProcessMembers {
     pub(super) options: Options,
     pub(super) launcher: Arc<dyn Launcher>,
     addresses: Addresses,
-    cgroups: Arc<Cgroups>,
+    pub(super) cgroups: Arc<Cgroups>,
     changes: Arc<Changes>,
     members: Mutex<BTreeMap<(InstanceId, u32), Arc<Member>>>,
 }

@@ -126,3 +126,42 @@ async fn a_pid_that_was_given_to_another_process_is_not_adopted() {
     fixture.reopen().await;
     assert!(matches!(fixture.view().await.process, Process::Exited { .. }));
 }
+
+/// Starts a member with limits in a directory that imitates cgroup v2, then disables its group's controllers.
+async fn start_member_and_drop_limits(fixture: &Fixture) -> PathBuf {
+    let root = &fixture.options.cgroup_root;
+    fs::create_dir(root).unwrap();
+    fs::write(root.join("cgroup.controllers"), "cpu memory\n").unwrap();
+    let mut limited = spec();
+    limited.run.resources = Some(Resources { cpu: 2, memory_gib: 1 });
+    fixture.members.ensure(&limited).await.unwrap();
+    let record = fs::read(fixture.member_dir().join("limits.json")).unwrap();
+    let group = serde_json::from_slice::<cgroup::Limits>(&record).unwrap().groups.remove(0);
+    fs::write(group.join("cgroup.controllers"), "").unwrap();
+    for file in ["cpu.max", "memory.max"] {
+        fs::remove_file(group.join(file)).unwrap();
+    }
+    group
+}
+
+#[tokio::test]
+async fn dropped_limits_are_restored_on_adoption() {
+    let mut fixture = Fixture::new(RUNS).await;
+    let group = start_member_and_drop_limits(&fixture).await;
+    let pid = fixture.pid();
+    fixture.reopen().await;
+    let read = |file| fs::read_to_string(group.join(file)).unwrap();
+    assert_eq!(["cpu.max", "memory.max"].map(read), ["200000 100000", "1073741824"]);
+    assert_eq!((fixture.pid(), fixture.view().await.unlimited), (pid, None));
+}
+
+#[tokio::test]
+async fn dropped_limits_of_an_earlier_release_are_reported() {
+    let mut fixture = Fixture::new(RUNS).await;
+    let group = start_member_and_drop_limits(&fixture).await;
+    let record = serde_json::json!({ "groups": [group], "unlimited": null });
+    fs::write(fixture.member_dir().join("limits.json"), record.to_string()).unwrap();
+    fixture.pid();
+    fixture.reopen().await;
+    assert!(fixture.view().await.unlimited.unwrap().contains("cetcd restart"));
+}
