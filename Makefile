@@ -1,7 +1,7 @@
 # Each target runs a script in scripts/. `make` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down check test e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist docs
+.PHONY: help up down check test e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist install-test docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
 
@@ -62,6 +62,9 @@ sim:  ## run 100,000 simulated scenarios against the real controller and planner
 
 dist:  ## build the release files: a tarball, a Debian package, an OCI image and an SBOM
 	@scripts/dist
+
+install-test:  ## install from the tarball and with cargo, and serve a key with each (ONLY=tarball|git, TARBALL=FILE, PROFILE=quick)
+	@scripts/install-test $(if $(ONLY),--only '$(ONLY)') $(if $(TARBALL),--tarball '$(TARBALL)') $(if $(PROFILE),--profile '$(PROFILE)')
 
 image: dist  ## build the release files; the container image is target/dist/*.oci.tar
 
