@@ -5,6 +5,7 @@ import json
 import os
 import shutil
 import subprocess
+import tarfile
 import tempfile
 from pathlib import Path
 
@@ -41,6 +42,7 @@ def test_the_installed_service_ends_alone(packed):
     unit.read(packed[1] / "usr/lib/systemd/system/cetcd.service")
     service = unit["Service"]
     assert (service["KillMode"], service["Delegate"], service["OOMPolicy"]) == ("process", "yes", "continue")
+    assert os.access(packed[1] / service["ExecStopPost"].lstrip("-/"), os.X_OK)
     command = service["ExecStart"].split()
     assert (packed[1] / command[0].lstrip("/")).exists() and (packed[1] / command[-1].lstrip("/")).exists()
 
@@ -68,6 +70,53 @@ def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path
     assert (root / "usr/share/man/man1/cetcd-snapshot-restore.1.gz").exists()
     sums = subprocess.run(["sha256sum", "--check", "SHA256SUMS"], cwd=packed[0], capture_output=True, text=True, check=False)
     assert sums.returncode == 0, sums.stdout + sums.stderr
+
+
+def test_lintian_reports_no_errors(packed):
+    (package,) = packed[0].glob("*.deb")
+    done = subprocess.run([prepared("lintian"), "--fail-on", "error", package], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+
+
+def test_only_the_tarball_has_a_readme_at_its_top(packed):
+    (tarball,) = packed[0].glob("*.tar.gz")
+    with tarfile.open(tarball) as archive:
+        top = {name.split("/")[1] for name in archive.getnames() if "/" in name}
+    assert top == {"README.md", "README.zh-CN.md", "etc", "usr"}
+    assert not list(packed[1].glob("*.md"))
+
+
+def with_stubs(folder, **scripts):
+    """Returns an environment in which these shell scripts replace the programs of the same names."""
+    folder.mkdir()
+    for name, script in scripts.items():
+        path = folder / name.replace("_", "-")
+        path.write_text(f"#!/bin/sh\n{script}\n")
+        path.chmod(0o755)
+    return {"PATH": f"{folder}:/usr/bin:/bin"}
+
+
+@pytest.mark.parametrize(("previous", "action"), [("", "enable"), ("0.0.1", "update-state")])
+def test_only_the_first_installation_enables_the_service(tmp_path, previous, action):
+    record = f'echo "${{0##*/}} $*" >>{tmp_path}/calls'
+    environment = with_stubs(tmp_path / "bin", getent="true", systemctl=record, deb_systemd_helper=record, deb_systemd_invoke=record)
+    subprocess.run([ROOT / "deploy/deb/postinst", "configure", previous], env=environment, check=True)
+    calls = (tmp_path / "calls").read_text().splitlines()
+    assert [call for call in calls if "enable" in call or "update-state" in call] == [f"deb-systemd-helper {action} cetcd.service"]
+
+
+@pytest.mark.parametrize(("systemd", "result", "released"), [(257, "success", False), (257, "resources", True), (258, "success", True)])
+def test_controllers_are_released_only_if_systemd_needs_it(packed, tmp_path, systemd, result, released):
+    unit = tmp_path / "cetcd.service"
+    deepest_first = [unit / "cetcd/0123456789abcdef", unit / "cetcd", unit]
+    deepest_first[0].mkdir(parents=True)
+    for group in deepest_first:
+        (group / "cgroup.subtree_control").write_text("cpu io memory\n")
+    environment = {**with_stubs(tmp_path / "bin", systemctl=f"echo 'systemd {systemd} ({systemd}.1-1)'"), "SERVICE_RESULT": result}
+    log = subprocess.check_output([packed[1] / "usr/lib/cetcd/release-cgroups", unit], env=environment, text=True)
+    assert [Path(line.split(" in ")[1]) for line in log.splitlines()] == (deepest_first if released else [])
+    written = {(group / "cgroup.subtree_control").read_text() for group in deepest_first}
+    assert written == {"-cpu -io -memory\n" if released else "cpu io memory\n"}
 
 
 def test_the_same_program_gives_the_same_packages(packed, tmp_path):
@@ -157,3 +206,11 @@ def test_clusters_continue_while_systemd_stops_downgrades_and_upgrades_the_servi
     subprocess.run([BINARY, "versions", "export", tmp_path / "bundle.tar.gz", version], check=True)
     shutil.copy(ROOT / "tests/systemd/life", tmp_path)
     subprocess.run([*under_systemd, "/mnt/life"], check=True, timeout=240)
+
+
+@pytest.mark.e2e
+def test_upgrade_keeps_a_disabled_service_disabled(under_systemd, packed, tmp_path):
+    (package,) = packed[0].glob("*.deb")
+    shutil.copy(package, tmp_path / "cetcd.deb")
+    shutil.copy(ROOT / "tests/systemd/upgrades", tmp_path)
+    subprocess.run([*under_systemd, "/mnt/upgrades"], check=True, timeout=240)
