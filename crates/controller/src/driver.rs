@@ -67,16 +67,18 @@ impl Options {
 
 /// Keeps every instance of the store as it is desired.
 pub struct Controller {
-    world: World,
+    // The queues keep these for each instance, to recreate a task after a panic. Sharing them saves memory.
+    world: Arc<World>,
     view: Arc<View>,
-    metrics: Metrics,
-    options: Options,
+    metrics: Arc<Metrics>,
+    pace: Arc<Pace>,
 }
 
 impl Controller {
     /// A controller over `world`; `view` tells it which instances there are.
     pub fn new(world: World, view: Arc<View>, metrics: Metrics, options: Options) -> Self {
-        Self { world, view, metrics, options }
+        let pace = Arc::new(Pace { options, view: Arc::clone(&view) });
+        Self { world: Arc::new(world), view, metrics: Arc::new(metrics), pace }
     }
 
     /// Runs until cancelled. Members and endpoints go on afterwards. `observed` is sent once every instance that
@@ -88,7 +90,7 @@ impl Controller {
                 store: Arc::clone(&self.world.store),
                 view: Arc::clone(&self.view),
                 clock: Arc::clone(&self.world.clock),
-                keep_for: self.options.task_retention,
+                keep_for: self.pace.options.task_retention,
             };
             let retention = Driver::new("task retention", move || retention.clone()).on_stop(OnStop::Finish);
             let cancel = cancel.child_token();
@@ -182,17 +184,18 @@ impl Controller {
         }
         let instance = self.view.instance(id);
         let is_there = instance.is_some();
-        let Some(world) = instance.map_or_else(|| Some(self.world.clone()), |known| self.world.of(&known.value)) else {
+        let Some(world) =
+            instance.map_or_else(|| Some(Arc::clone(&self.world)), |known| self.world.shared_with(&known.value))
+        else {
             tracing::error!(instance = %id, "the instance is not managed, because its namespace is not in `networks`; add it and restart the service");
             return;
         };
-        // The queues keep these to recreate a task after a panic, so both share one copy.
-        let (world, pace) =
-            (Arc::new(world), Arc::new(Pace { options: self.options.clone(), view: Arc::clone(&self.view) }));
+        let pace = Arc::clone(&self.pace);
         if is_there {
-            let (world, pace, metrics, id) = (Arc::clone(&world), Arc::clone(&pace), self.metrics.clone(), id.clone());
+            let (world, pace, metrics, id) =
+                (Arc::clone(&world), Arc::clone(&pace), Arc::clone(&self.metrics), id.clone());
             reconcilers.add(id.clone(), move |_| {
-                let reconciler = Reconciler::new(World::clone(&world), metrics.clone(), id.clone());
+                let reconciler = Reconciler::new(Arc::clone(&world), Metrics::clone(&metrics), id.clone());
                 Reconciling { reconciler: reconciler.with_view(Arc::clone(&pace.view)), pace: Arc::clone(&pace) }
             });
         }
@@ -200,7 +203,7 @@ impl Controller {
         if is_there || !self.view.snapshots_of(id).is_empty() {
             let id = id.clone();
             backup_controllers.add(id.clone(), move |woken| BackingUp {
-                controller: BackupController::new(World::clone(&world), id.clone()).woken_by(woken),
+                controller: BackupController::new(Arc::clone(&world), id.clone()).woken_by(woken),
                 leadership: Arc::clone(&world.leadership),
                 pace: Arc::clone(&pace),
             });

@@ -64,7 +64,7 @@ pub(crate) fn is_restore_blocked(instance: &Instance, status: &Status) -> bool {
 
 /// Brings one instance to what is wanted of it, a reconciliation at a time. It holds nothing that it could not lose.
 pub struct Reconciler {
-    world: World,
+    world: Arc<World>,
     metrics: Metrics,
     id: InstanceId,
     reading: Reading,
@@ -85,7 +85,8 @@ pub struct Reconciler {
 
 impl Reconciler {
     /// A reconciler of the instance `id`.
-    pub fn new(world: World, metrics: Metrics, id: InstanceId) -> Self {
+    pub fn new(world: impl Into<Arc<World>>, metrics: Metrics, id: InstanceId) -> Self {
+        let world = world.into();
         let failed_starts = FailedStarts::default();
         let (memory, absences) = (Memory::default(), Absences::default());
         let (served, unrecorded) = (LastServed::default(), UnrecordedEvents::default());

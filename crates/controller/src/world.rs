@@ -68,11 +68,18 @@ impl World {
     /// The world with the runtime of `instance`; `None` where this control plane lacks it. Another runtime would find none of
     /// its data.
     pub fn of(&self, instance: &Instance) -> Option<Self> {
-        match self.orchestrator.as_ref().and_then(|orchestrator| orchestrator.runtime(instance)) {
-            Some(Orchestrated { members, endpoints, software, objects }) => {
-                Some(Self { members, endpoints, software, objects: Some(objects), ..self.clone() })
-            }
-            None => instance.spec.hosting.is_process().then(|| self.clone()),
-        }
+        self.orchestrated(instance).or_else(|| instance.spec.hosting.is_process().then(|| self.clone()))
+    }
+
+    /// Like [`of`](Self::of), but all instances that run as processes share one copy.
+    pub(crate) fn shared_with(self: &Arc<Self>, instance: &Instance) -> Option<Arc<Self>> {
+        self.orchestrated(instance)
+            .map(Arc::new)
+            .or_else(|| instance.spec.hosting.is_process().then(|| Arc::clone(self)))
+    }
+
+    fn orchestrated(&self, instance: &Instance) -> Option<Self> {
+        let Orchestrated { members, endpoints, software, objects } = self.orchestrator.as_ref()?.runtime(instance)?;
+        Some(Self { members, endpoints, software, objects: Some(objects), ..self.clone() })
     }
 }

@@ -55,8 +55,8 @@ enum Priority {
 }
 
 struct Entry<T> {
-    /// `None` while a step runs.
-    task: Option<T>,
+    /// `None` while a step runs. Boxed, because the map's nodes reserve space for more entries than they hold.
+    task: Option<Box<T>>,
     make: Box<dyn FnMut(watch::Receiver<u64>) -> T + Send>,
     /// Counts how often the task was woken, also during a step.
     woken: watch::Sender<u64>,
@@ -82,7 +82,7 @@ pub struct Queue<K, T> {
     later: BTreeSet<(Instant, Priority, K)>,
     /// Tasks that are due.
     ready: BTreeSet<(Priority, Instant, K)>,
-    steps: JoinSet<(T, Next)>,
+    steps: JoinSet<(Box<T>, Next)>,
     running: HashMap<Id, Running<K>>,
     /// How many of the running steps have low priority.
     steady: usize,
@@ -126,7 +126,7 @@ impl<K: Ord + Clone + Display, T: Task> Queue<K, T> {
             return;
         }
         let woken = watch::Sender::new(0);
-        let task = Some(make(woken.subscribe()));
+        let task = Some(Box::new(make(woken.subscribe())));
         let entry =
             Entry { task, make: Box::new(make), woken, rerun_within: None, slot: None, backoff: Duration::ZERO };
         self.entries.insert(key.clone(), entry);
@@ -240,7 +240,7 @@ impl<K: Ord + Clone + Display, T: Task> Queue<K, T> {
     }
 
     /// Schedules the next step of a task whose step has ended.
-    fn finish(&mut self, joined: Result<(Id, (T, Next)), JoinError>) -> Option<(K, Stepped)> {
+    fn finish(&mut self, joined: Result<(Id, (Box<T>, Next)), JoinError>) -> Option<(K, Stepped)> {
         let id = joined.as_ref().map_or_else(JoinError::id, |(id, _)| *id);
         let Running { key, started, priority } = self.running.remove(&id)?;
         self.steady -= usize::from(priority == Priority::Steady);
@@ -250,7 +250,7 @@ impl<K: Ord + Clone + Display, T: Task> Queue<K, T> {
             Ok((_, (task, next))) => (task, next, Stepped::Continues),
             Err(error) => {
                 tracing::error!(task = %key, %error, "a background task crashed and will be restarted; this is a bug");
-                ((entry.make)(entry.woken.subscribe()), Next::After(AFTER_PANIC), Stepped::Panicked)
+                (Box::new((entry.make)(entry.woken.subscribe())), Next::After(AFTER_PANIC), Stepped::Panicked)
             }
         };
         let (now, previous) = (Instant::now(), std::mem::take(&mut entry.backoff));

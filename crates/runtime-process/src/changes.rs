@@ -12,11 +12,16 @@ pub struct Changes(broadcast::Sender<InstanceId>);
 
 impl Default for Changes {
     fn default() -> Self {
-        Self(broadcast::Sender::new(KEPT))
+        Self::with_capacity(KEPT)
     }
 }
 
 impl Changes {
+    /// Keeps `capacity` reports for a slow receiver. Their memory is allocated at once.
+    pub fn with_capacity(capacity: usize) -> Self {
+        Self(broadcast::Sender::new(capacity))
+    }
+
     /// Those from now on.
     pub fn subscribe(&self) -> broadcast::Receiver<InstanceId> {
         self.0.subscribe()

@@ -6,6 +6,7 @@ mod tasks;
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    ops::Range,
     sync::{Arc, Mutex, MutexGuard, RwLock, RwLockReadGuard},
     time::Duration,
 };
@@ -313,6 +314,13 @@ impl View {
         let tables = self.read();
         let all = tables.by_owner.get(&(account.to_owned(), region.to_owned()));
         all.map_or_else(Vec::new, |all| all.values().cloned().collect())
+    }
+
+    /// Returns the instances at `positions` in [`instances_of`](Self::instances_of), and the length of that list.
+    pub fn page_of(&self, account: &str, region: &str, positions: Range<usize>) -> (Vec<Arc<Instance>>, usize) {
+        let tables = self.read();
+        let Some(all) = tables.by_owner.get(&(account.to_owned(), region.to_owned())) else { return (Vec::new(), 0) };
+        (all.values().skip(positions.start).take(positions.len()).cloned().collect(), all.len())
     }
 
     /// How many instances an account has in a region.

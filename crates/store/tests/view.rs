@@ -89,6 +89,12 @@ async fn accounts_see_their_own_instances_oldest_first() {
     assert_eq!(ids, ["etcd-cccccccc", "etcd-aaaaaaaa"]);
     assert_eq!(view.count_of("2", "ap-guangzhou"), 1);
     assert!(view.instances_of("1", "ap-beijing").is_empty());
+    for (positions, expected) in [(0..1, &ids[..1]), (1..usize::MAX, &ids[1..]), (2..3, &ids[2..])] {
+        let (page, total) = view.page_of("1", "ap-guangzhou", positions);
+        assert_eq!(page.iter().map(|i| i.id.to_string()).collect::<Vec<_>>(), expected);
+        assert_eq!(total, 2);
+    }
+    assert_eq!(view.page_of("1", "ap-beijing", 0..1).1, 0);
 }
 
 #[tokio::test]

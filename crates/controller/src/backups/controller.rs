@@ -49,7 +49,7 @@ pub enum BackupOutcome {
 
 /// Takes, proves and removes the backups of one instance. It holds nothing that it could not lose.
 pub struct BackupController {
-    world: World,
+    world: Arc<World>,
     id: InstanceId,
     reading: Reading,
     memory: Memory,
@@ -80,7 +80,8 @@ impl Records {
 
 impl BackupController {
     /// A controller of the backups of `id`.
-    pub fn new(world: World, id: InstanceId) -> Self {
+    pub fn new(world: impl Into<Arc<World>>, id: InstanceId) -> Self {
+        let world = world.into();
         let reading = Reading::new(Arc::clone(&world.store), id.clone());
         Self {
             world,

@@ -1,6 +1,6 @@
 //! Finding what a request names, as far as its caller may see it, and what is shown of it.
 
-use std::sync::Arc;
+use std::{ops::Range, sync::Arc};
 
 use cetcd_api::{Code, Error};
 use cetcd_core::{Instance, InstanceId, Status, Task, condition::ConditionKind};
@@ -107,10 +107,16 @@ pub(crate) fn page<T>(
     default: usize,
     most: usize,
 ) -> impl Iterator<Item = T> {
+    let positions = positions(offset, limit, default, most);
+    all.into_iter().skip(positions.start).take(positions.len())
+}
+
+/// Returns the positions in a list that [`page`] selects.
+pub(crate) fn positions(offset: Option<u64>, limit: Option<u64>, default: usize, most: usize) -> Range<usize> {
     let number = |n: Option<u64>| usize::try_from(n.unwrap_or(0)).unwrap_or(usize::MAX);
     let limit = match number(limit) {
         0 => default,
         limit => limit.min(most),
     };
-    all.into_iter().skip(number(offset)).take(limit)
+    number(offset)..number(offset).saturating_add(limit)
 }

@@ -36,19 +36,26 @@ impl Handler<DescribeEtcdInstances> for Service {
         // An empty list cannot be told from none in a query string, so it is none everywhere.
         let ids = request.instance_ids.unwrap_or_default();
         let filters = request.filters.unwrap_or_default();
-        let found = match (ids.is_empty(), filters.is_empty()) {
+        let positions = lookup::positions(request.offset, request.limit, DEFAULT_PAGE, LONGEST_PAGE);
+        let page_of = |found: Vec<Arc<Instance>>| {
+            let total_count = found.len();
+            (found.into_iter().skip(positions.start).take(positions.len()).collect(), total_count)
+        };
+        let (page, total_count) = match (ids.is_empty(), filters.is_empty()) {
             (false, false) => return Err(Error::mutually_exclusive("InstanceIds", "Filters")),
-            (false, true) => self.by_ids(context, &ids),
+            (false, true) => page_of(self.by_ids(context, &ids)),
+            // No instance is filtered out, so those outside the page need not be read.
+            (true, true) if context.access.is_root() => {
+                self.view.page_of(&context.account, &context.region, positions.clone())
+            }
             (true, _) => {
                 let filters = Conditions::read(&filters)?;
                 let mut found = self.all(context);
                 found.retain(|instance| filters.hold_for(instance));
-                found
+                page_of(found)
             }
         };
-        let total_count = found.len() as u64;
-        let page = lookup::page(found, request.offset, request.limit, DEFAULT_PAGE, LONGEST_PAGE);
-        let etcds = page.map(|instance| {
+        let etcds = page.into_iter().map(|instance| {
             let status = self.view.status(&instance.id);
             // The search through the tasks is for those only that have not converged.
             let converged = status.as_ref().is_some_and(|status| status.observed_generation >= instance.generation);
@@ -57,7 +64,7 @@ impl Handler<DescribeEtcdInstances> for Service {
             if self.is_out_of_date(&instance, context.now) { unconfirmed(etcd) } else { etcd }
         });
         let etcds = etcds.collect();
-        Ok(DescribeEtcdInstancesResponse { etcds: Some(etcds), total_count })
+        Ok(DescribeEtcdInstancesResponse { etcds: Some(etcds), total_count: total_count as u64 })
     }
 }
 
