@@ -1,5 +1,7 @@
 //! No state is a dead end. Disasters strike at a random step of a task of any kind. The user then does only what the status
 //! suggests. The real handlers must accept each suggestion, and the instance must end up healthy or deleted.
+//!
+//! In every fourth scenario, the task is a restore in place whose safety backup fails or hangs.
 
 use std::collections::BTreeMap;
 
@@ -11,23 +13,31 @@ use cetcd_core::{
     instance::Security,
     next_step::{NextStep, Situation},
     operation::OperationKind,
+    plan::restore::awaits_backup,
     status::Phase,
 };
 use futures::executor::block_on;
 
-use crate::{Change, Flaw, Schedule, Sim, Wanted, sim::State};
+use crate::{
+    Change, Flaw, Schedule, Sim, Wanted,
+    jobs::{RESTART_BOUND, Slow},
+    safety_backup::SafetyBackups,
+    sim::State,
+};
 
 /// The time between two looks at the status, in milliseconds.
 const LOOK_EVERY: i64 = 30_000;
 /// The instance must be healthy or deleted after this many looks.
 const MOST_LOOKS: u32 = 30;
+/// Failing backup storage is repaired after this many looks.
+const LOOKS_WITHOUT_STORAGE: u32 = 2;
 /// A bound for steps during which no time passes.
 const MOST_STEPS: u32 = 200_000;
 /// The number of the password that root is given with etcdctl.
 const BY_HAND: u64 = 1;
 const SNAPSHOT: &str = "known-good";
 
-/// Wrong advice, planted to show that the property catches it.
+/// A bug that is planted to show that a property catches it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Mistake {
     /// The advice is that of the product.
@@ -36,16 +46,27 @@ pub enum Mistake {
     RecoverWithoutSurvivor,
     /// A paused instance suggests nothing. It never becomes healthy.
     SilentAboutPause,
+    /// The advice is right, and the world has this flaw.
+    World(Flaw),
 }
 
-/// How often each suggestion was followed, by its name.
+/// How often each suggestion was followed, and each disaster struck a restore that waited for its safety backup.
 #[derive(Debug, Default)]
 pub struct Counts(pub BTreeMap<&'static str, u64>);
 
 /// Runs the scenario of `seed`. The error names the seed, its events and the first violation.
 pub fn run(seed: u64, mistake: Mistake, counts: &mut Counts) -> Result<(), String> {
-    let mut scenario = Scenario::begin(seed).map_err(|violation| format!("dead-ends seed {seed}: {violation}"))?;
-    let outcome = scenario.go_wrong().and_then(|()| scenario.follow_advice(mistake, counts));
+    let flaw = if let Mistake::World(flaw) = mistake { flaw } else { Flaw::None };
+    let mut scenario =
+        Scenario::begin(seed, flaw).map_err(|violation| format!("dead-ends seed {seed}: {violation}"))?;
+    let begun = if seed % 4 == 3 {
+        scenario.block_restore().map(|()| DURING_RESTORE)
+    } else {
+        scenario.start_task().map(|()| DURING_TASK)
+    };
+    let outcome = begun
+        .and_then(|disasters| scenario.go_wrong(disasters, counts))
+        .and_then(|()| scenario.follow_advice(mistake, counts));
     outcome.map_err(|violation| format!("dead-ends seed {seed}: {violation}; after {:?}", scenario.story))
 }
 
@@ -60,7 +81,49 @@ enum Disaster {
     Protect,
     Restore,
     Recover,
+    RestoreWithoutBackup,
+    KillOne,
+    KillQuorum,
+    CrashControlPlane,
 }
+
+/// The disasters to draw from. Those that are listed twice are more likely.
+const DURING_TASK: &[Disaster] = {
+    use Disaster::{Cancel, DeleteSnapshots, LoseAllData, LoseQuorum, Pause, Protect, Recover, Restore, TurnAuthOn};
+    &[
+        LoseAllData,
+        LoseAllData,
+        LoseQuorum,
+        LoseQuorum,
+        TurnAuthOn,
+        TurnAuthOn,
+        DeleteSnapshots,
+        Cancel,
+        Pause,
+        Protect,
+        Restore,
+        Recover,
+    ]
+};
+
+/// The same while the backup storage takes no snapshot.
+const DURING_RESTORE: &[Disaster] = {
+    use Disaster::{
+        Cancel, CrashControlPlane, KillOne, KillQuorum, LoseAllData, LoseQuorum, Restore, RestoreWithoutBackup,
+    };
+    &[
+        KillOne,
+        KillQuorum,
+        LoseQuorum,
+        LoseQuorum,
+        LoseAllData,
+        Cancel,
+        Cancel,
+        Restore,
+        RestoreWithoutBackup,
+        CrashControlPlane,
+    ]
+};
 
 struct Scenario {
     sim: Sim,
@@ -71,12 +134,13 @@ struct Scenario {
     /// The instance under test: the source, or a new one that is restored from it.
     id: InstanceId,
     story: Vec<String>,
+    safety_backups: SafetyBackups,
 }
 
 impl Scenario {
     /// A world with one running instance that has a snapshot.
-    fn begin(seed: u64) -> Result<Self, String> {
-        let sim = Sim::new(seed, Flaw::None, false);
+    fn begin(seed: u64, flaw: Flaw) -> Result<Self, String> {
+        let sim = Sim::new(seed, flaw, false);
         let wanted = {
             let mut state = sim.state();
             let size = state.rng.pick(&[1, 3, 3, 5]).unwrap_or(3);
@@ -85,47 +149,74 @@ impl Scenario {
         };
         let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
         let schedule = Schedule::new(&sim).keeping_backups();
-        let mut scenario = Self { sim, schedule, wanted, source: id.clone(), id, story: Vec::new() };
+        let mut scenario = Self {
+            sim,
+            schedule,
+            wanted,
+            source: id.clone(),
+            id,
+            story: Vec::new(),
+            safety_backups: SafetyBackups::default(),
+        };
         scenario.run_until(|scenario| scenario.schedule.has_converged())?;
         block_on(scenario.sim.client().snapshot(&scenario.id, SNAPSHOT)).map_err(|error| error.to_string())?;
         scenario.run_until(|scenario| scenario.schedule.has_converged())?;
         Ok(scenario)
     }
 
-    /// Starts a task and interrupts it. The handlers may refuse any of these requests.
-    fn go_wrong(&mut self) -> Result<(), String> {
-        use Disaster::{
-            Cancel, DeleteSnapshots, LoseAllData, LoseQuorum, Pause, Protect, Recover, Restore, TurnAuthOn,
-        };
-        self.start_task()?;
-        let disasters = self.sim.state().rng.between(1, 4);
-        for _ in 0..disasters {
+    /// Interrupts the task. The handlers may refuse any of these requests.
+    fn go_wrong(&mut self, disasters: &[Disaster], counts: &mut Counts) -> Result<(), String> {
+        let times = self.sim.state().rng.between(1, 4);
+        for _ in 0..times {
             let (steps, disaster) = {
                 let mut state = self.sim.state();
                 let most = state.rng.pick(&[1, 100, 400, 1500]).unwrap_or(1);
-                let all = [
-                    LoseAllData,
-                    LoseAllData,
-                    LoseQuorum,
-                    LoseQuorum,
-                    TurnAuthOn,
-                    TurnAuthOn,
-                    DeleteSnapshots,
-                    Cancel,
-                    Pause,
-                    Protect,
-                    Restore,
-                    Recover,
-                ];
-                (state.rng.below(most), state.rng.pick(&all).unwrap_or(LoseAllData))
+                (state.rng.below(most), state.rng.pick(disasters).unwrap_or(Disaster::LoseAllData))
             };
             for _ in 0..steps {
-                self.schedule.step();
+                self.step()?;
             }
             self.story.push(format!("{steps} steps, {disaster:?}"));
-            self.strike(disaster);
+            let is_waiting = self.sim.state().awaits_safety_backup(&self.id);
+            let has_all_data = self.sim.state().host.of(&self.id).all(|(_, member)| member.has_data());
+            let outcome = self.strike(disaster);
+            self.story.extend(outcome.as_ref().err().map(|error| format!("refused: {error}")));
+            let name = match disaster {
+                _ if !is_waiting || outcome.is_err() => continue,
+                Disaster::KillOne | Disaster::KillQuorum if has_all_data => {
+                    self.await_restarts().map(|()| "killed before backup")?
+                }
+                Disaster::LoseQuorum | Disaster::LoseAllData => "lost before backup",
+                Disaster::Cancel => "cancelled before backup",
+                _ => continue,
+            };
+            *counts.0.entry(name).or_default() += 1;
         }
         Ok(())
+    }
+
+    /// Requests a restore in place whose safety backup fails or never finishes.
+    fn block_restore(&mut self) -> Result<(), String> {
+        self.run_until(|scenario| scenario.sim.snapshots(&scenario.id).iter().any(|name| name == SNAPSHOT))?;
+        let is_full = self.sim.state().rng.chance(500);
+        {
+            let host = &mut self.sim.state().host;
+            (host.storage.is_full, host.slow.hanging) = (is_full, (!is_full).then_some(Slow::Snapshot));
+        }
+        let storage = if is_full { "full" } else { "hanging" };
+        self.story.push(format!("a restore of {} members with {storage} storage", self.wanted.size));
+        self.ask(&Change::Restore(SNAPSHOT.to_owned())).map_err(|error| error.to_string())
+    }
+
+    /// Dead members must be restarted although the restore is waiting.
+    fn await_restarts(&mut self) -> Result<(), String> {
+        let deadline = self.sim.state().now + RESTART_BOUND;
+        let are_back = |scenario: &Self| {
+            let state = scenario.sim.state();
+            !state.awaits_safety_backup(&scenario.id) || state.host.of(&scenario.id).all(|(_, member)| member.runs())
+        };
+        self.run_until(|scenario| are_back(scenario) || scenario.sim.state().now >= deadline)?;
+        if are_back(self) { Ok(()) } else { Err("a member stays dead while the restore waits".to_owned()) }
     }
 
     fn start_task(&mut self) -> Result<(), String> {
@@ -156,33 +247,44 @@ impl Scenario {
         Ok(())
     }
 
-    fn strike(&mut self, disaster: Disaster) {
+    fn strike(&mut self, disaster: Disaster) -> Result<(), Error> {
         let (sim, id) = (&self.sim, &self.id);
         // Before the cluster ID is recorded, a founder without data cannot be told from one that never had any.
         let members: Vec<u32> = {
             let state = sim.state();
             state.host.of(id).map(|(ordinal, _)| ordinal).filter(|_| state.is_latched(id)).collect()
         };
-        let lose = |count: usize| members.iter().take(count).for_each(|ordinal| sim.lose_data(id, *ordinal));
-        let outcome = match disaster {
-            Disaster::LoseAllData => return lose(members.len()),
-            Disaster::LoseQuorum => return lose(members.len() / 2 + 1),
-            Disaster::TurnAuthOn => return sim.turn_auth_on(id, &format!("password-{BY_HAND}")),
+        let majority = || members.iter().copied().take(members.len() / 2 + 1);
+        match disaster {
+            Disaster::LoseAllData => members.iter().for_each(|ordinal| sim.lose_data(id, *ordinal)),
+            Disaster::LoseQuorum => majority().for_each(|ordinal| sim.lose_data(id, ordinal)),
+            Disaster::KillOne => {
+                let victim = sim.state().rng.pick(&members).unwrap_or_default();
+                sim.kill_member(id, victim);
+            }
+            Disaster::KillQuorum => majority().for_each(|ordinal| sim.kill_member(id, ordinal)),
+            Disaster::CrashControlPlane => self.schedule.crash(),
+            Disaster::TurnAuthOn => sim.turn_auth_on(id, &format!("password-{BY_HAND}")),
             Disaster::DeleteSnapshots => {
                 let delete = |name: &String| block_on(sim.client().delete_snapshot(&self.source, name));
-                sim.snapshots(&self.source).iter().try_for_each(delete)
+                sim.snapshots(&self.source).iter().try_for_each(delete)?;
             }
-            Disaster::Cancel => block_on(sim.client().cancel(id)).map(drop),
-            Disaster::Pause => self.ask(&Change::Pause(true)),
-            Disaster::Protect => self.ask(&Change::Protect(true)),
-            Disaster::Restore => self.ask(&Change::Restore(SNAPSHOT.to_owned())),
-            Disaster::Recover => self.ask(&Change::Recover),
-        };
-        self.story.extend(outcome.err().map(|error| format!("refused: {error}")));
+            Disaster::Cancel => block_on(sim.client().cancel(id)).map(drop)?,
+            Disaster::Pause => self.ask(&Change::Pause(true))?,
+            Disaster::Protect => self.ask(&Change::Protect(true))?,
+            Disaster::Restore => self.ask(&Change::Restore(SNAPSHOT.to_owned()))?,
+            Disaster::RestoreWithoutBackup => block_on(sim.client().restore_without_backup(id, SNAPSHOT))?,
+            Disaster::Recover => self.ask(&Change::Recover)?,
+        }
+        Ok(())
     }
 
     fn follow_advice(&mut self, mistake: Mistake, counts: &mut Counts) -> Result<(), String> {
-        for _ in 0..MOST_LOOKS {
+        for look in 0..MOST_LOOKS {
+            if look == LOOKS_WITHOUT_STORAGE {
+                let host = &mut self.sim.state().host;
+                (host.storage.is_full, host.slow.hanging) = (false, None);
+            }
             let next_look = self.sim.state().now + LOOK_EVERY;
             self.run_until(|scenario| scenario.sim.state().now >= next_look)?;
             let suggested = self.sim.state().next_step(&self.id);
@@ -231,9 +333,14 @@ impl Scenario {
         block_on(self.sim.client().change(&self.id, change)).map(drop)
     }
 
+    fn step(&mut self) -> Result<(), String> {
+        self.schedule.step();
+        self.safety_backups.check(&self.sim.state(), &self.id)
+    }
+
     fn run_until(&mut self, is_done: impl Fn(&Self) -> bool) -> Result<(), String> {
         for _ in 0..MOST_STEPS {
-            self.schedule.step();
+            self.step()?;
             if let Some(violation) = self.sim.violations().into_iter().next() {
                 return Err(violation);
             }
@@ -246,6 +353,11 @@ impl Scenario {
 }
 
 impl State {
+    fn awaits_safety_backup(&self, id: &InstanceId) -> bool {
+        let records = self.audit.instances.get(id).zip(self.audit.status.get(id));
+        records.is_some_and(|(instance, status)| awaits_backup(instance, status))
+    }
+
     fn open_task(&self, id: &InstanceId) -> Option<&Task> {
         self.audit.tasks.values().find(|task| task.instance == *id && task.is_open() && task.kind.changes_instance())
     }

@@ -13,6 +13,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::Contents,
     internet::PublicRoute,
+    liveness::Tracker,
     member::{MemberCertificates, MemberSpec, Start},
     quorum::quorum,
 };
@@ -112,6 +113,8 @@ pub(crate) struct Member {
     pub unresponsive: bool,
     /// It answers no one before: its disk or its processor is too slow.
     pub slow_until: i64,
+    /// The samples of its current process, if the runtime takes any.
+    pub tracker: Option<Tracker>,
     /// Its peers and it do not reach each other before; everything else reaches it.
     pub cut_until: i64,
     /// Whether it ever took part in a cluster that had formed.
@@ -199,6 +202,7 @@ impl Member {
             differs: false,
             unresponsive: false,
             slow_until: 0,
+            tracker: None,
             cut_until: 0,
             joined: false,
             launch: None,
@@ -246,7 +250,7 @@ impl Member {
     }
 
     fn end(&mut self, now: i64, set_by: i64) {
-        (self.unresponsive, self.slow_until) = (false, 0);
+        (self.unresponsive, self.slow_until, self.tracker) = (false, 0, None);
         if let Run::Running { since, quick_exits, .. } = self.process {
             let quick_exits = if now - since < QUICK { quick_exits.saturating_add(1) } else { 0 };
             self.process = Run::Exited { at: now + set_by, quick_exits };

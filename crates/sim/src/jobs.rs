@@ -1,6 +1,7 @@
 //! Scenarios of long actions that hang and of full disks.
 //!
-//! The main property: a dead member with intact data is restarted within `RESTART_BOUND`, whatever else is under way.
+//! The main property: a dead member with intact data is restarted within `RESTART_BOUND`, whatever else is under way. Likewise,
+//! a frozen member is restarted within `FROZEN_BOUND`, and a busy one is left alone.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -14,7 +15,11 @@ use futures::executor::block_on;
 use crate::{Change, Flaw, Schedule, Sim, Wanted, host::Member, sim::State};
 
 /// How soon a dead member must be running again, in milliseconds.
-const RESTART_BOUND: i64 = 10_000;
+pub(crate) const RESTART_BOUND: i64 = 10_000;
+/// How soon a frozen member must have been restarted.
+const FROZEN_BOUND: i64 = 20_000;
+/// How long a member is busy: longer than an idle member may be unresponsive.
+const BUSY_FOR: i64 = 100_000;
 /// How long a call hangs afterwards: longer than a member may be unresponsive, and shorter than a defragmentation may take.
 const HANG: i64 = 200_000;
 /// How long anything else may take.
@@ -54,6 +59,10 @@ impl Sim {
 pub struct Counts {
     /// Members that were restarted while a call hung.
     pub restarts: u64,
+    /// Frozen members that were restarted while a call hung.
+    pub frozen: u64,
+    /// Busy members that were left alone while a call hung.
+    pub busy: u64,
     /// Crashes of the control plane while a call hung.
     pub crashes: u64,
     /// Defragmentations that a full disk prevented.
@@ -88,6 +97,7 @@ impl Scenario {
     /// A world with one running instance and nothing left to do.
     fn begin(seed: u64, flaw: Flaw) -> Result<Self, String> {
         let sim = Sim::new(seed, flaw, false);
+        sim.report_liveness();
         let size = sim.state().rng.pick(&[3, 5]).unwrap_or(3);
         let security = Security::default();
         let wanted = Wanted { id: None, size, old: false, security, password: false, backup_seconds: 3600 };
@@ -164,19 +174,21 @@ impl Scenario {
         self.sim.state().host.members.entry((self.id.clone(), 1)).and_modify(fill);
     }
 
-    /// While the call hangs, a dead member and a dead endpoint come back, and a defragmenting member is left alone.
+    /// While the call hangs, a dead member, a frozen member and a dead endpoint come back. Busy and defragmenting members are
+    /// left alone.
     fn heals_meanwhile(&mut self, counts: &mut Counts) -> Result<(), String> {
-        let frozen = |state: &State, id: &InstanceId| state.host.of(id).filter(|(_, member)| is_frozen(member)).count();
-        let before = frozen(&self.sim.state(), &self.id);
+        let defragmenting =
+            |state: &State, id: &InstanceId| state.host.of(id).filter(|(_, member)| is_defragmenting(member)).count();
+        let before = defragmenting(&self.sim.state(), &self.id);
         if self.sim.state().rng.chance(300) {
             self.schedule.crash();
             counts.crashes += 1;
         }
         self.restart_one(counts)?;
-        self.pass(HANG)?;
+        self.freeze_and_overload(counts)?;
         self.sim.kill_endpoint();
         self.until("the endpoint is restarted", RESTART_BOUND, |state, _| state.host.endpoint_runs)?;
-        let after = frozen(&self.sim.state(), &self.id);
+        let after = defragmenting(&self.sim.state(), &self.id);
         if after == before {
             Ok(())
         } else {
@@ -184,13 +196,29 @@ impl Scenario {
         }
     }
 
+    /// Lets `HANG` pass, during which one member freezes and then one is busy.
+    fn freeze_and_overload(&mut self, counts: &mut Counts) -> Result<(), String> {
+        let end = self.sim.state().now + HANG;
+        self.sim.freeze_member(&self.id, self.pick_member()?);
+        let all_run = |state: &State, id: &InstanceId| state.host.of(id).all(|(_, m)| m.runs() && !m.unresponsive);
+        self.until("the frozen member is restarted", FROZEN_BOUND, all_run)?;
+        counts.frozen += 1;
+        self.sim.overload_member(&self.id, self.pick_member()?, BUSY_FOR);
+        let rest = end - self.sim.state().now;
+        self.pass(rest)?;
+        counts.busy += 1;
+        Ok(())
+    }
+
+    fn pick_member(&self) -> Result<u32, &'static str> {
+        let mut state = self.sim.state();
+        let others = state.host.of(&self.id).filter(|(_, member)| !is_defragmenting(member));
+        let others: Vec<u32> = others.map(|(ordinal, _)| ordinal).collect();
+        state.rng.pick(&others).ok_or("every member is being defragmented")
+    }
+
     fn restart_one(&mut self, counts: &mut Counts) -> Result<(), String> {
-        let victim = {
-            let mut state = self.sim.state();
-            let awake = state.host.of(&self.id).filter(|(_, member)| !is_frozen(member));
-            let awake: Vec<u32> = awake.map(|(ordinal, _)| ordinal).collect();
-            state.rng.pick(&awake).ok_or("every member is frozen")?
-        };
+        let victim = self.pick_member()?;
         self.sim.kill_member(&self.id, victim);
         let all_run = |state: &State, id: &InstanceId| state.host.of(id).all(|(_, member)| member.runs());
         self.until("the dead member is restarted", RESTART_BOUND, all_run)?;
@@ -249,6 +277,6 @@ impl Scenario {
     }
 }
 
-fn is_frozen(member: &Member) -> bool {
+fn is_defragmenting(member: &Member) -> bool {
     member.slow_until == i64::MAX
 }

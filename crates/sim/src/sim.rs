@@ -70,6 +70,10 @@ pub enum Flaw {
     TrustsSnapshotRecords,
     /// A reconciler waits for its jobs, as if they were ordinary actions.
     AwaitsJobs,
+    /// The runtime reports a busy process as frozen.
+    BusyLooksFrozen,
+    /// The store drops the record that a cluster served during a restore, so a quorum loss waives the safety backup.
+    ForgetsThatClusterServed,
 }
 
 /// Everything that changes.
@@ -107,6 +111,8 @@ pub(crate) struct State {
     pub known_passwords: BTreeMap<InstanceId, Vec<String>>,
     /// Whether the service is set to go on without a quorum by itself.
     pub automatic_recovery: bool,
+    /// Whether observations include evidence of liveness.
+    pub reports_liveness: bool,
     /// What owners of instances were given, oldest first.
     pub held: BTreeMap<InstanceId, Vec<Arc<fakes::Held>>>,
 }
@@ -134,6 +140,7 @@ impl Sim {
             issued: 0,
             known_passwords: BTreeMap::new(),
             automatic_recovery: false,
+            reports_liveness: false,
             held: BTreeMap::new(),
         };
         // A view that falls behind reads everything again, so no history is kept. Leases end only when they are revoked.

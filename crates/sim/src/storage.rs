@@ -25,13 +25,15 @@ const ROUNDS: usize = 8;
 pub(crate) struct Storage {
     pub configured: &'static str,
     pub unreadable: BTreeSet<&'static str>,
+    /// New snapshots are refused. Stored ones can still be read and removed.
+    pub is_full: bool,
     /// The instances whose backup controller started its present reconciliation after the storage last changed.
     pub unchanged_for: BTreeSet<InstanceId>,
 }
 
 impl Default for Storage {
     fn default() -> Self {
-        Self { configured: LOCATIONS[0], unreadable: BTreeSet::new(), unchanged_for: BTreeSet::new() }
+        Self { configured: LOCATIONS[0], unreadable: BTreeSet::new(), is_full: false, unchanged_for: BTreeSet::new() }
     }
 }
 

@@ -66,6 +66,9 @@ impl Backups for SimBackups {
             if let Some(contents) = stored.and_then(|stored| stored.contents.clone()) {
                 return Ok(Taken { contents, location: location.to_owned() });
             }
+            if state.host.storage.is_full {
+                return Err(BackupError { reason: "the storage is full".to_owned(), cause: Cause::Passing });
+            }
             let refused =
                 |error: cetcd_cluster::Error| BackupError { reason: error.to_string(), cause: Cause::Passing };
             let (_, data) = SimEtcd::serving(state, &from.target).map_err(refused)?;

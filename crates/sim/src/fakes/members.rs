@@ -6,6 +6,7 @@ use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::{RestoreFindings, RestoreTest},
+    liveness::Tracker,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec, Start},
     membership::founder_id,
     observed::{DataSpace, MemberData, Peer, Process},
@@ -246,6 +247,7 @@ impl Members for SimMembers {
             if !state.gate.is_deposed {
                 state.host.observe(instance, now);
             }
+            state.sample_processes(instance);
             state.check_trust(instance);
             state.check_credentials(instance);
             Ok(state.view(instance))
@@ -337,6 +339,7 @@ impl State {
         if !self.is_listed(instance, ordinal) || recovers {
             return;
         }
+        self.check_not_busy(instance, ordinal);
         let name = instance.member_name(ordinal);
         if stop == Stop::AtOnce {
             self.host.own_disruption(instance, true, &format!("{name} is killed while it is a member"));
@@ -504,7 +507,7 @@ impl State {
             last_words: None,
             damage: (member.rotten && matches!(member.process, Run::Exited { quick_exits: 2.., .. }))
                 .then(|| "the database file has a corrupt page".to_owned()),
-            liveness: None,
+            liveness: member.tracker.as_ref().map(Tracker::liveness),
         });
         let members = members.map(|view| match self.unreachable.get(&(instance.clone(), view.ordinal)) {
             Some(since) => {

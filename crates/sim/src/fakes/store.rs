@@ -42,6 +42,9 @@ impl SimStore {
         if state.flaw == Flaw::KeepsSecrets {
             txn.then.retain(|op| !matches!(op, Op::DeletePrefix { prefix } if prefix.starts_with("/secrets/")));
         }
+        if state.flaw == Flaw::ForgetsThatClusterServed {
+            txn.then.iter_mut().for_each(clear_has_served);
+        }
         let mut keys = BTreeSet::new();
         for op in &txn.then {
             match op {
@@ -115,6 +118,14 @@ impl Store for SimStore {
 
     async fn revoke(&self, id: LeaseId) -> Result<()> {
         self.memory().revoke(id).await
+    }
+}
+
+fn clear_has_served(op: &mut Op) {
+    if let Op::Put { value, .. } = op
+        && let Ok(json) = std::str::from_utf8(value)
+    {
+        *value = json.replace(r#""has_served":true"#, r#""has_served":false"#).into();
     }
 }
 

@@ -1,6 +1,9 @@
 //! The commands that the status suggests, sent to the real handlers.
 
-use cetcd_sim::dead_ends::{self, Counts, Mistake};
+use cetcd_sim::{
+    Flaw,
+    dead_ends::{self, Counts, Mistake},
+};
 
 const SEEDS: u64 = 120;
 
@@ -17,6 +20,17 @@ fn suggested_commands_lead_to_a_healthy_or_deleted_instance() {
     for step in ["resume", "password", "recover", "restore", "delete"] {
         assert!(counts.0.contains_key(step), "{step} was never suggested: {counts:?}");
     }
+    for case in ["killed before backup", "lost before backup", "cancelled before backup"] {
+        assert!(counts.0.contains_key(case), "no scenario reached `{case}`: {counts:?}");
+    }
+}
+
+#[test]
+fn restore_that_drops_its_safety_backup_is_caught() {
+    let run = |seed| dead_ends::run(seed, Mistake::World(Flaw::ForgetsThatClusterServed), &mut Counts::default()).err();
+    // These seeds block the safety backup.
+    let violation = (3..SEEDS).step_by(4).find_map(run).unwrap();
+    assert!(violation.contains("commits without its safety backup"), "{violation}");
 }
 
 #[test]

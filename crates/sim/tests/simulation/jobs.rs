@@ -12,7 +12,14 @@ fn repairs_continue_while_long_actions_hang() {
         jobs::run(seed, Flaw::None, &mut counts).unwrap();
     }
     assert_eq!((counts.restarts, counts.full_disks), (36, 12));
+    assert_eq!((counts.frozen, counts.busy), (30, 30));
     assert!(counts.crashes > 0);
+}
+
+#[test]
+fn stopping_a_busy_member_is_caught() {
+    let violation = jobs::run(0, Flaw::BusyLooksFrozen, &mut Counts::default()).unwrap_err();
+    assert!(violation.contains("is stopped while it is busy"), "{violation}");
 }
 
 #[test]
