@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest'
 import { chartOf, CHIEF, GROUPS, perSecond, seconds } from '../src/charts/list'
-import { beginning, summarize, tabulate } from '../src/charts/series'
+import { beginning, staleSince, summarize, tabulate } from '../src/charts/series'
 import { rangeOf } from '../src/pages/instance/ranges'
 import { digest } from '../src/pages/snapshots/backups'
 
@@ -47,6 +47,9 @@ describe('the table of a chart', () => {
 
 describe('the number above a chart', () => {
   const table = tabulate([series('etcd-0', [[10, 5], [100, 0]]), series('etcd-1', [[10, 7], [100, 1]])], 'Requests', 10)
+  test('is dated when its values are old', () => {
+    expect([staleSince(table, 10, 130), staleSince(table, 10, 700)]).toEqual([undefined, 100])
+  })
   test('is made of the newest values of all members', () => {
     expect(summarize(table, 'sum', 10)).toBe(1)
     expect(summarize(table, 'max', 10)).toBe(1)

@@ -59,3 +59,27 @@ def test_every_member_has_its_metrics_and_a_dead_one_is_named(quick_server, vers
     finally:
         member_processes(server, instance)[frozen].kill(18)
         api.extension("ResumeEtcdInstance", {"InstanceId": instance})
+
+
+def test_metrics_survive_a_restart_and_a_damaged_history_file(quick_server, version, tmp_path):
+    server = quick_server
+    instance, _, _ = made(server, version, tmp_path, 1)
+
+    def seconds():
+        # A new client each time, because the server restarts.
+        request = {"InstanceId": instance, "MetricNames": ["DatabaseSize"], "Seconds": 600}
+        answer = Sdk(server).extension("DescribeEtcdMetrics", request)
+        return {second for one in answer["Series"] or [] for second in one["Timestamps"]}
+
+    until("two points are collected", lambda: len(seconds()) >= 2, 60)
+    before = seconds()
+    assert server.stop() == 0
+    server.start()
+    until("the old points are back, with a newer one", lambda: seconds() > before, 60)
+
+    assert server.stop() == 0
+    history = server.data_dir / "metrics.history"
+    history.write_bytes(history.read_bytes()[:-1])
+    server.start()
+    assert min(until("samples are collected again", seconds, 60)) >= max(before)
+    assert "cannot load the metrics history" in server.log.read_text()

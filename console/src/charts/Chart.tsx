@@ -6,7 +6,7 @@ import 'uplot/dist/uPlot.min.css'
 import { language, translate, useT, type Key } from '../i18n'
 import { useIsDark } from '../theme'
 import type { ChartInfo } from './list'
-import { newest, ordinal, summarize, type Table } from './series'
+import { newest, ordinal, staleSince, summarize, type Table } from './series'
 
 interface Props {
   info: ChartInfo
@@ -70,12 +70,14 @@ export function Chart({ info, table, from, to, period, height = 150, plain = fal
 
   const shown = now === undefined ? '–' : info.summary === 'leader' ? `etcd-${now}` : info.format(now)
   const values = [...newest(table, period)].map(([member, value]) => `${member} ${info.format(value)}`).join(', ')
+  const stale = info.summary === 'total' ? undefined : staleSince(table, period, to)
+  const caption = stale ? t('chart.asOf', { time: clock(stale) }) : t(info.summary === 'leader' ? 'chart.now' : `chart.${info.summary}`)
   return (
     <figure className="chart" data-metric={info.metric} data-now={now}>
       <figcaption>
         <span className="chart-title">{title}</span>
         <span className="chart-now">{shown}</span>
-        <span className="quiet small">{t(info.summary === 'leader' ? 'chart.now' : `chart.${info.summary}`)}</span>
+        <span className="quiet small">{caption}</span>
       </figcaption>
       {table.members.length === 0 ? (
         <p className="chart-none quiet small">{t('chart.none')}</p>

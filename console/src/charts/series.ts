@@ -78,6 +78,12 @@ export function newest(table: Table, period: number): Map<string, number> {
   return found
 }
 
+/** Returns the time of the newest value if it is too old to be shown as current, as it is after an outage. */
+export function staleSince(table: Table, period: number, now: number): number | undefined {
+  const end = table.moments.at(-1)
+  return end !== undefined && now - end > SPARSE_GAP * period ? end : undefined
+}
+
 /** The one number above a chart; `undefined` where nothing is known. For `leader` it is the leader's number. */
 export function summarize(table: Table, summary: Summary, period: number): number | undefined {
   const now = newest(table, period)

@@ -41,11 +41,11 @@ pub fn write_atomically(path: &Path, bytes: &[u8], durable: bool) -> io::Result<
         _ => {}
     }
     let mut file = fs::OpenOptions::new().write(true).create_new(true).mode(0o600).open(&temporary)?;
-    file.write_all(bytes)?;
-    if durable {
-        file.sync_all()?;
-    }
-    fs::rename(&temporary, path)?;
+    file.write_all(bytes)
+        .and_then(|()| if durable { file.sync_all() } else { Ok(()) })
+        .and_then(|()| fs::rename(&temporary, path))
+        // A partial file would keep a full disk full.
+        .inspect_err(|_| drop(fs::remove_file(&temporary)))?;
     if durable {
         fs::File::open(parent)?.sync_all()?;
     }

@@ -5,7 +5,7 @@ use std::collections::VecDeque;
 use half::bf16;
 use jiff::Timestamp;
 
-use crate::{metric::Metric, text::Reading};
+use crate::{metric::Metric, saved::take, text::Reading};
 
 /// How many of the metrics, the first of them, are kept as `f32`: sizes, whose slow growth is to be seen.
 const FINE: usize = 3;
@@ -13,7 +13,7 @@ const FINE: usize = 3;
 /// One kept moment. Numbers are kept less exactly than they are read: charts need no more, and there are hundreds of
 /// thousands of them.
 #[derive(Debug, Clone, Copy)]
-struct Sample {
+pub struct Sample {
     /// Seconds since 1970, in which 136 years have room.
     second: u32,
     fine: [f32; FINE],
@@ -27,6 +27,30 @@ impl Sample {
         #[allow(clippy::cast_possible_truncation, reason = "less precision is enough")]
         let fine = std::array::from_fn(|place| value(place) as f32);
         Self { second, fine, coarse: std::array::from_fn(|place| bf16::from_f64(value(FINE + place))) }
+    }
+
+    /// Returns the time in seconds since 1970.
+    pub fn second(&self) -> i64 {
+        self.second.into()
+    }
+
+    /// Appends the sample in its saved form. If the form changes, so must the version in the file's header.
+    pub fn encode(&self, bytes: &mut Vec<u8>) {
+        bytes.extend_from_slice(&self.second.to_le_bytes());
+        bytes.extend_from_slice(self.fine.map(f32::to_le_bytes).as_flattened());
+        bytes.extend_from_slice(self.coarse.map(bf16::to_le_bytes).as_flattened());
+    }
+
+    /// Takes one saved sample from the start of `rest`. Returns `None` if `rest` is too short.
+    pub fn decode(rest: &mut &[u8]) -> Option<Self> {
+        let mut sample = Self::new(u32::from_le_bytes(take(rest)?), |_| None);
+        for value in &mut sample.fine {
+            *value = f32::from_le_bytes(take(rest)?);
+        }
+        for value in &mut sample.coarse {
+            *value = bf16::from_le_bytes(take(rest)?);
+        }
+        Some(sample)
     }
 
     /// `None` where it was not known.
@@ -67,15 +91,29 @@ pub struct Series {
 #[derive(Debug, Default)]
 pub struct History {
     samples: VecDeque<Sample>,
+    /// How many of the oldest samples were read before the last restart. They are only for charts.
+    restored: usize,
     last: Option<(Timestamp, Reading)>,
 }
 
 impl History {
+    /// Creates a history from saved samples, oldest first.
+    pub fn restored(mut samples: Vec<Sample>) -> Self {
+        samples.shrink_to_fit();
+        Self { restored: samples.len(), samples: samples.into(), last: None }
+    }
+
+    /// Returns all samples, oldest first.
+    pub fn samples(&self) -> impl Iterator<Item = &Sample> {
+        self.samples.iter()
+    }
+
     /// Takes a reading in, and forgets the oldest beyond `most`.
     pub fn add(&mut self, at: Timestamp, reading: Reading, most: usize) {
         let now = (at, reading);
         while self.samples.len() >= most.max(1) {
             self.samples.pop_front();
+            self.restored = self.restored.saturating_sub(1);
         }
         if self.samples.len() == self.samples.capacity() {
             // By itself it would take twice as much, and keep it.
@@ -86,6 +124,7 @@ impl History {
         while self.samples.back().is_some_and(|sample| sample.second > second) {
             self.samples.pop_back();
         }
+        self.restored = self.restored.min(self.samples.len());
         self.last = self.last.take().filter(|(read_at, _)| *read_at <= at);
         self.samples.push_back(Sample::new(second, |metric| metric.of(self.last.as_ref(), &now)));
         self.last = Some(now);
@@ -96,16 +135,30 @@ impl History {
         self.last.as_ref().map(|(at, _)| *at)
     }
 
-    /// A metric as it was last read.
+    /// A metric as it was last read. Ignores restored samples.
     pub fn last(&self, metric: Metric) -> Option<f64> {
-        self.samples.back()?.value(metric)
+        self.samples.range(self.restored..).next_back()?.value(metric)
     }
 
     /// A metric between two seconds, both included.
     pub fn points(&self, metric: Metric, from: i64, to: i64) -> impl Iterator<Item = Point> {
-        let within = self.samples.iter().filter(move |sample| (from..=to).contains(&sample.second.into()));
-        within.filter_map(move |sample| Some(Point { second: sample.second.into(), value: sample.value(metric)? }))
+        points(self.samples.iter(), metric, from, to)
     }
+
+    /// Like [`points`](Self::points), but without restored samples. Conditions use only these.
+    pub fn fresh_points(&self, metric: Metric, from: i64, to: i64) -> impl Iterator<Item = Point> {
+        points(self.samples.range(self.restored..), metric, from, to)
+    }
+}
+
+fn points<'a>(
+    samples: impl Iterator<Item = &'a Sample>,
+    metric: Metric,
+    from: i64,
+    to: i64,
+) -> impl Iterator<Item = Point> {
+    let within = samples.filter(move |sample| (from..=to).contains(&sample.second()));
+    within.filter_map(move |sample| Some(Point { second: sample.second(), value: sample.value(metric)? }))
 }
 
 /// Points no closer than `step` seconds: the largest of each step, so that no peak is lost; steps begin at multiples.
@@ -165,6 +218,21 @@ mod tests {
         }
         assert_eq!(all(&history, Metric::OpenFiles).len(), 720);
         assert_eq!(history.points(Metric::OpenFiles, 0, 989).count(), 710);
+    }
+
+    #[test]
+    fn restored_samples_never_count_as_fresh() {
+        let mut history = History::restored([10, 20, 30].map(|second| Sample::new(second, |_| Some(1.0))).to_vec());
+        assert_eq!((history.last(Metric::OpenFiles), history.read_at()), (None, None));
+        let mut add = |second, most| {
+            history.add(at(second), Reading::parse("process_open_fds 5"), most);
+            let fresh: Vec<_> = history.fresh_points(Metric::OpenFiles, 0, 99).map(|point| point.second).collect();
+            (history.samples().count(), fresh)
+        };
+        assert_eq!(add(40, 3), (3, vec![40]));
+        // The clock is set back to between the two restored samples that remain.
+        assert_eq!(add(25, 9), (2, vec![25]));
+        assert_eq!(add(35, 2), (2, vec![25, 35]));
     }
 
     #[test]

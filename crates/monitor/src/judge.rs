@@ -60,7 +60,8 @@ pub fn judge<'a>(
         far.extend(millis_above(Metric::PeerRoundTrip, FAR_PEER).map(|millis| Fact::PeersSlow { ordinal, millis }));
         if let (Some(history), Some(calm)) = (history, calm_since) {
             let from = (now.as_second() - FLAPPING_SECONDS).max(calm.as_second());
-            let seen: f64 = history.points(Metric::LeaderChanges, from, now.as_second()).map(|point| point.value).sum();
+            let seen: f64 =
+                history.fresh_points(Metric::LeaderChanges, from, now.as_second()).map(|point| point.value).sum();
             // Every member sees the same changes.
             changes = changes.max(seen);
         }
@@ -109,7 +110,7 @@ fn whole(figure: f64) -> u64 {
 fn mean(history: &History, metric: Metric, round: Duration, now: Timestamp) -> Option<f64> {
     let (mut sum, mut count) = (0.0, 0u32);
     let window = WINDOW_SECONDS.max(seconds(round * 2));
-    for point in history.points(metric, now.as_second() - window, now.as_second()) {
+    for point in history.fresh_points(metric, now.as_second() - window, now.as_second()) {
         sum += point.value;
         count += 1;
     }

@@ -7,11 +7,15 @@
 //! ```
 //!
 //! It is bounded: 720 points of [`Metric::ALL`] for each member on record, some 45 KB.
+//!
+//! The history is saved to a file, so that charts survive a restart. Conditions ignore the restored samples.
 
 mod health;
 mod history;
 mod judge;
 mod metric;
+mod saved;
+mod saving;
 mod text;
 mod watch;
 

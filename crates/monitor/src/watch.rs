@@ -2,6 +2,7 @@
 
 use std::{
     collections::{BTreeMap, BTreeSet},
+    path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError},
     time::Duration,
 };
@@ -30,6 +31,8 @@ use crate::{
     history::{History, Series, thinned},
     judge::{judge, judge_disks},
     metric::Metric,
+    saved,
+    saving::Saving,
     text::Reading,
 };
 
@@ -44,12 +47,20 @@ pub struct Options {
     pub at_once: usize,
     /// When a file system counts as nearly full.
     pub low_disk: LowWatermark,
+    /// The file that keeps the history across restarts. Without one, the history is only in memory.
+    pub history_file: Option<PathBuf>,
 }
 
 impl Default for Options {
     /// Two hours at ten seconds.
     fn default() -> Self {
-        Self { every: Duration::from_secs(10), kept: 720, at_once: 8, low_disk: LowWatermark::default() }
+        Self {
+            every: Duration::from_secs(10),
+            kept: 720,
+            at_once: 8,
+            low_disk: LowWatermark::default(),
+            history_file: None,
+        }
     }
 }
 
@@ -148,9 +159,34 @@ impl Monitor {
         self.trouble.get()?.borrow().clone()
     }
 
-    /// Watches until cancelled.
+    /// Loads the saved history, watches until cancelled, and saves the history.
     pub async fn run(self: Arc<Self>, cancel: CancellationToken) {
-        Driver::new("metrics scraping", move || Scraping(Arc::clone(&self))).run(cancel).await;
+        let saving = self.options.history_file.clone().map(|path| Saving::new(Arc::clone(&self), path));
+        let scraping = Driver::new("metrics scraping", move || Scraping(Arc::clone(&self))).run(cancel.clone());
+        let Some(saving) = saving else { return scraping.await };
+        saving.load().await;
+        futures::join!(scraping, saving.run(cancel));
+    }
+
+    /// Adds saved histories, except for members that have already been read. The next scrape drops those of deleted
+    /// instances and removed members.
+    pub(crate) fn restore(&self, members: Vec<saved::Member>) {
+        for saved::Member { instance, ordinal, history } in members {
+            self.watched().entry(instance).or_default().members.entry(ordinal).or_insert(history);
+        }
+    }
+
+    /// Visits every member's history. The lock is released after each instance, so that requests do not wait for all.
+    pub(crate) fn for_each_history(&self, mut visit: impl FnMut(&InstanceId, u32, &History)) {
+        for id in self.view.instance_ids() {
+            for (ordinal, history) in self.watched().get(&id).iter().flat_map(|instance| &instance.members) {
+                visit(&id, *ordinal, history);
+            }
+        }
+    }
+
+    pub(crate) fn now(&self) -> Timestamp {
+        self.clock.now()
     }
 
     /// Reads every member once.

@@ -71,6 +71,9 @@ pub const ADDRESS_FILE: &str = "api.url";
 /// Where the audit log is, in the data directory.
 pub const AUDIT_FILE: &str = "audit.log";
 
+/// The members' saved metrics, in the data directory.
+const METRICS_HISTORY_FILE: &str = "metrics.history";
+
 /// There while the first key pair is still to be written to its file.
 pub const CREDENTIALS_OWED_FILE: &str = "credentials.owed";
 
@@ -368,6 +371,7 @@ fn monitor(base: &Base, clusters: Clusters, registry: &mut Registry) -> Arc<Moni
     let watching = cetcd_monitor::Options {
         every,
         low_disk: base.settings.monitor.low_disk(),
+        history_file: Some(base.dir.join(METRICS_HISTORY_FILE)),
         ..cetcd_monitor::Options::default()
     };
     let monitor = Monitor::new(Arc::clone(&base.view), clusters, Arc::clone(&base.clock), watching);

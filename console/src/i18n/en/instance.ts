@@ -68,7 +68,7 @@ export const instance = {
   'metrics.2h': '2 hours',
   'metrics.none': 'No data in this time range',
   'metrics.noneHint':
-    'The first data appears about 20 seconds after a member starts. Metrics are kept in memory and are lost when the server restarts.',
+    'The first data appears about 20 seconds after a member starts. No metrics are collected while the server is stopped.',
   'metrics.chief': 'Last 15 minutes',
   'metrics.all': 'All metrics',
   'metrics.traffic': 'Traffic',
@@ -95,6 +95,7 @@ export const instance = {
   'chart.max': 'highest of any member',
   'chart.total': 'total in this time range',
   'chart.now': 'now',
+  'chart.asOf': 'as of {time}',
   'chart.none': 'No data in this time range.',
   'chart.newest': '{title}, latest values: {values}',
 

@@ -60,7 +60,7 @@ export const instance: Record<keyof typeof en, string> = {
   'metrics.1h': '1 小时',
   'metrics.2h': '2 小时',
   'metrics.none': '该时间范围内没有数据',
-  'metrics.noneHint': '成员启动约 20 秒后会出现首批数据。指标保存在内存中，服务器重启后会丢失。',
+  'metrics.noneHint': '成员启动约 20 秒后会出现首批数据。服务器停止期间不会采集指标。',
   'metrics.chief': '最近 15 分钟',
   'metrics.all': '全部指标',
   'metrics.traffic': '流量',
@@ -87,6 +87,7 @@ export const instance: Record<keyof typeof en, string> = {
   'chart.max': '各成员中的最大值',
   'chart.total': '该时间范围内合计',
   'chart.now': '当前',
+  'chart.asOf': '截至 {time}',
   'chart.none': '该时间范围内没有数据。',
   'chart.newest': '{title}，最新值：{values}',
 
