@@ -481,6 +481,8 @@ export interface DescribeEtcdConfigurationResponse {
   LeaseCheckpoints?: boolean | null
   AutoCompactionSettings?: EtcdAutoCompactionSettings | null
   SecuritySettings?: EtcdSecuritySettings | null
+  Cpu?: number | null
+  Mem?: number | null
   Size: number
   SubnetIds: string[]
   ServiceSubnetId: string

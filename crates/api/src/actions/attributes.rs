@@ -165,6 +165,10 @@ action! {
             "AutoCompactionSettings" auto_compaction_settings: Option<EtcdAutoCompactionSettings>;
             /// TLS and client certificate settings.
             "SecuritySettings" security_settings: Option<EtcdSecuritySettings>;
+            /// CPU limit per member in cores. Null if no limit is set.
+            "Cpu" cpu: Option<u64> => example("2");
+            /// Memory limit per member in GiB. Null if no limit is set.
+            "Mem" mem: Option<u64> => example("4");
             /// The desired number of members.
             "Size" size: u64 => example("3");
             /// IDs of the subnets to place the members in.

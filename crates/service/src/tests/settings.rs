@@ -4,8 +4,9 @@ use cetcd_api::{
     Code,
     actions::{
         DescribeEtcdConfiguration, DescribeEtcdConfigurationRequest, ModifyEtcdAttribute, ModifyEtcdAttributeRequest,
-        ModifyEtcdSettings, ModifyEtcdSettingsRequest,
+        ModifyEtcdConfiguration, ModifyEtcdConfigurationRequest, ModifyEtcdSettings, ModifyEtcdSettingsRequest,
     },
+    structures::InstanceConfig,
 };
 use futures::future::join_all;
 
@@ -35,6 +36,30 @@ async fn settings_that_are_named_change_and_the_others_stay() {
     let reported = bench.ask::<DescribeEtcdConfiguration>(request).await.unwrap();
     assert!(!reported.applied, "members have yet to be restarted");
     assert_eq!((reported.disk_size, reported.max_request_bytes, reported.election_timeout), (50, 3 << 19, 1000));
+}
+
+#[tokio::test]
+async fn configuration_reports_cpu_and_memory_limits() {
+    let (bench, id) = settled().await;
+    let limits = async || {
+        let request = DescribeEtcdConfigurationRequest { instance_id: id.to_string() };
+        let reported = bench.ask::<DescribeEtcdConfiguration>(request).await.unwrap();
+        (reported.cpu, reported.mem)
+    };
+    assert_eq!(limits().await, (None, None));
+    let request = ModifyEtcdConfigurationRequest {
+        instance_id: id.to_string(),
+        instance_config: Some(InstanceConfig { cpu: 2, mem: 4, size: 3 }),
+        ..Default::default()
+    };
+    bench.ask::<ModifyEtcdConfiguration>(request).await.unwrap();
+    assert_eq!(limits().await, (None, None), "the members still run without limits");
+    let (resources, mut status) = (bench.instance(&id).await.spec.cluster.resources, running(3));
+    for member in &mut status.members {
+        member.run.resources = resources;
+    }
+    bench.set_status(&id, &status).await;
+    assert_eq!(limits().await, (Some(2), Some(4)));
 }
 
 #[tokio::test]

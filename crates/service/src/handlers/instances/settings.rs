@@ -86,6 +86,8 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             heartbeat_interval: tuning.heartbeat_interval.unwrap_or_default(),
             election_timeout: tuning.election_timeout.unwrap_or_default(),
             lease_checkpoints: Some(run.tuning.checkpoints_leases(&run.version)),
+            cpu: run.resources.map(|limits| limits.cpu.into()),
+            mem: run.resources.map(|limits| limits.memory_gib.into()),
             size: spec.cluster.size.into(),
             subnet_ids: spec.cluster.subnet_ids.clone(),
             service_subnet_id: spec.cluster.service_subnet_id.clone(),
