@@ -8,6 +8,7 @@ require('./chapters/members.js');
 require('./chapters/snapshots.js');
 require('./chapters/recovery.js');
 require('./chapters/changes.js');
+require('./chapters/configuration.js');
 require('./chapters/operations.js');
 require('./chapters/api.js');
 require('./chapters/users.js');

@@ -85,6 +85,8 @@ function shell(text, cwd = story.folder) {
 const dialog = () => story.page.getByRole('dialog');
 const members = () => story.page.locator('[data-member]');
 const running = () => story.page.locator('[data-member][data-status=Running]');
+/** A row of the Configuration tab. */
+const setting = (name) => story.page.getByRole('group', { name, exact: true });
 const tab = (name) => story.page.getByRole('navigation', { name: 'Instance tabs' }).getByRole('link', { name });
 
 /** Types the name that a dialog asks for, confirms, and waits until the server has accepted it. */
@@ -101,4 +103,4 @@ async function tasksDone(kind, count = 1) {
   await done.nth(count - 1).waitFor();
 }
 
-module.exports = { LONG, NAME, PROMETHEUS, chapter, confirmByName, dialog, memberProcess, members, running, shell, story, tab, tasksDone, until };
+module.exports = { LONG, NAME, PROMETHEUS, chapter, confirmByName, dialog, memberProcess, members, running, setting, shell, story, tab, tasksDone, until };

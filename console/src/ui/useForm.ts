@@ -15,21 +15,18 @@ export interface Form {
   reveal: (missing: boolean) => void
   busy: boolean
   error: unknown
-  /** The last request was accepted. */
-  done: boolean
-  /** The instance that it is about. */
-  instance?: string
-  /** The task that was begun for the last request. */
-  task?: string
 }
 
-export function useForm(action: string, request: Record<string, unknown>, onDone?: (answer: Record<string, unknown>) => void): Form {
+export function useForm(
+  action: string,
+  request: Record<string, unknown>,
+  onDone?: (answer: Record<string, unknown>, task: string | undefined) => void,
+): Form {
   const schema = useSchema()
   const begin = useBegin()
   const [tried, setTried] = useState(false)
   const [busy, setBusy] = useState(false)
   const [error, setError] = useState<unknown>()
-  const [accepted, setAccepted] = useState<{ request: string; task?: string }>()
   const instance = typeof request['InstanceId'] === 'string' ? request['InstanceId'] : undefined
   const problems = schema ? validate(schema, `${action}Request`, request) : []
   const submit = async (event?: FormEvent) => {
@@ -44,9 +41,8 @@ export function useForm(action: string, request: Record<string, unknown>, onDone
     setError(undefined)
     try {
       const { answer, task } = await begin(action, request, instance)
-      setAccepted({ request: JSON.stringify(request), task })
       setTried(false)
-      onDone?.(answer)
+      onDone?.(answer, task)
       return true
     } catch (failure) {
       setError(failure)
@@ -65,9 +61,6 @@ export function useForm(action: string, request: Record<string, unknown>, onDone
     reveal: setTried,
     busy,
     error,
-    done: accepted?.request === JSON.stringify(request),
-    instance,
-    task: accepted?.task,
   }
 }
 

@@ -3,7 +3,7 @@
 
 const assert = require('node:assert/strict');
 const { ORIGIN, isSound, picture, visit } = require('../browser.js');
-const { NAME, PROMETHEUS, chapter, running, story, tab, until } = require('../story.js');
+const { NAME, PROMETHEUS, chapter, dialog, running, setting, story, tab, until } = require('../story.js');
 
 /** What a first visit may load, in compressed bytes. */
 const BUDGET = 350 * 1024;
@@ -99,15 +99,16 @@ const absent = PROMETHEUS ? undefined : 'the server under test has no prometheus
 
 chapter('the Prometheus that was made with it reads all of its members', async ({ page }) => {
   await tab('Configuration').click();
-  const form = page.getByRole('form', { name: 'Prometheus' });
-  await form.getByText('Prometheus is scraping 3 of 3 members.').waitFor();
-  assert.match(await form.getByLabel('Monitored by').inputValue(), /^prom-[a-z0-9]{8}$/);
-  assert.ok(await form.getByRole('button', { name: 'Apply' }).isDisabled(), 'nothing else was chosen');
+  await setting('Prometheus').getByText('Prometheus is scraping 3 of 3 members.').waitFor();
+  await setting('Prometheus').getByRole('button', { name: 'Edit' }).click();
+  assert.match(await dialog().getByLabel('Monitored by').inputValue(), /^prom-[a-z0-9]{8}$/);
+  assert.ok(await dialog().getByRole('button', { name: 'Apply' }).isDisabled(), 'nothing else was chosen');
   await isSound(page, 'the configuration of an instance that is watched');
+  await page.keyboard.press('Escape');
 }, absent);
 
 chapter('the wizard offers it to the next instance', async ({ page, id }) => {
-  const made = await page.getByRole('form', { name: 'Prometheus' }).getByLabel('Monitored by').inputValue();
+  const made = await setting('Prometheus').locator('[data-value]').innerText();
   await page.goto(`${ORIGIN}/instances/new`);
   await page.getByLabel('Name').fill('another');
   for (let step = 0; step < 2; step++) await page.getByRole('button', { name: 'Next' }).click();

@@ -2,16 +2,20 @@
 'use strict';
 
 const { isSound, picture } = require('../browser.js');
-const { chapter, members, running, tab, until } = require('../story.js');
+const { chapter, dialog, members, running, setting, tab, until } = require('../story.js');
 
 chapter('a resize is asked for, followed and done', async ({ page }) => {
   await tab('Configuration').click();
-  const form = page.getByRole('form', { name: 'Cluster size' });
-  await form.getByLabel('Members').selectOption('5');
+  const size = setting('Cluster size');
+  await size.getByText('3 members').waitFor();
+  await setting('Authentication').getByText('Off').waitFor();
   await isSound(page, 'the configuration');
-  await picture(page, 'configuration');
-  await form.getByRole('button', { name: 'Resize' }).click();
-  await form.getByText('Done.').waitFor();
+  await picture(page, 'configuration', { fullPage: true });
+  await size.getByRole('button', { name: 'Resize' }).click();
+  await dialog().getByLabel('Members').selectOption('5');
+  await dialog().getByRole('button', { name: 'Resize' }).click();
+  await size.getByText('Done.').waitFor();
+  await size.getByText('5 members').waitFor();
   await tab('Tasks').click();
   await page.locator('tr', { hasText: 'Resize' }).locator('[data-status=done]').waitFor();
   await page.locator('tr', { hasText: 'Create instance' }).getByRole('button', { name: 'Steps' }).click();

@@ -1,42 +1,45 @@
-// What an operator does: logs, settings, a transfer of leadership, a pause, a second tab.
+// What an operator does: logs, a pause, a second tab.
 'use strict';
 
 const assert = require('node:assert/strict');
 const { ORIGIN, isSound, picture, signIn, visit } = require('../browser.js');
-const { NAME, chapter, dialog, tab, until } = require('../story.js');
+const { NAME, chapter, dialog, setting, tab, until } = require('../story.js');
 
 chapter('the log of a member is read, in a tab with a title of its own', async ({ page, id }) => {
   await page.goto(`${ORIGIN}/instances/${id}/logs`);
   await page.getByLabel('Member').selectOption(`${id}-etcd-4`);
-  await page.getByRole('region', { name: 'Logs' }).getByText('ready to serve client requests').waitFor();
+  await page.getByRole('region', { name: 'Logs' }).getByText('ready to serve client requests').last().waitFor();
   assert.equal(await page.title(), `Logs · ${NAME} · cetcd`);
   assert.match(await page.getByRole('button', { name: 'Sign out' }).evaluate((one) => getComputedStyle(one).fontFamily), /sans-serif/);
   await isSound(page, 'the logs');
+  await picture(page, 'logs');
 });
 
-chapter('settings show what is in force, and leadership is transferred', async ({ page }) => {
-  await tab('Configuration').click();
-  const settings = page.getByRole('form', { name: 'Settings' });
-  await settings.getByLabel('Maintenance window').fill('03:00-04:00');
-  await settings.getByRole('button').click();
-  await settings.getByRole('status').waitFor();
-  await page.reload();
-  await until('the window is shown', async () => (await settings.getByLabel('Maintenance window').inputValue()) === '03:00-04:00');
-  const operations = page.getByRole('form', { name: 'Operations' });
-  await operations.getByLabel('Operation').selectOption('MoveEtcdLeader');
-  await operations.getByRole('button').click();
-  await operations.getByText('Done.').waitFor();
+chapter('log lines are split into time, level and message, and filtered', async ({ page }) => {
+  const log = page.getByRole('region', { name: 'Logs' });
+  const filter = page.getByRole('searchbox', { name: 'Filter log lines' });
+  await filter.fill('READY to serve');
+  await until('only matching lines remain', async () => (await log.getByRole('listitem').allInnerTexts()).every((text) => /ready/i.test(text)));
+  assert.match(await log.getByRole('listitem').first().innerText(), /^\d{4}-\d\d-\d\d [\d:.]{12}\s+Info\s+[^{]*ready to serve/);
+  await page.getByLabel('Level').selectOption('Errors only');
+  await log.getByText('No log lines match the filter').waitFor();
+  await filter.fill('');
+  assert.equal(await log.locator('[data-level=info]').count(), 0);
 });
 
 chapter('a pause is shown with its note until it is ended', async ({ page }) => {
-  const form = page.getByRole('form', { name: 'Pause automatic repair' });
-  await form.getByRole('textbox').fill('a new disk');
-  await form.getByRole('button', { name: 'Pause automatic repair' }).click();
-  await form.getByRole('status').getByText('a new disk').waitFor();
+  await tab('Configuration').click();
+  const repair = setting('Automatic repair');
+  await repair.getByRole('button', { name: 'Pause' }).click();
+  await dialog().getByRole('textbox').fill('a new disk');
+  await dialog().getByRole('button', { name: 'Pause automatic repair' }).click();
+  await repair.getByText('a new disk').waitFor();
   await page.locator('[data-trouble] strong').getByText(/paused/).waitFor();
   await picture(page, 'paused', { fullPage: true });
-  await form.getByRole('button', { name: 'Resume automatic repair' }).click();
-  await form.getByRole('button', { name: 'Pause automatic repair' }).waitFor();
+  await repair.getByRole('button', { name: 'Resume' }).click();
+  await dialog().getByRole('button', { name: 'Resume automatic repair' }).click();
+  await dialog().waitFor({ state: 'detached' });
+  await repair.getByRole('button', { name: 'Pause', exact: true }).waitFor();
 });
 
 chapter('alerts are silenced in the Alertmanager, and the silence is ended', async ({ page }) => {

@@ -117,6 +117,7 @@ export const words = {
   'event.QuarantineFreed': 'Quarantined data deleted',
   'event.Recovery': 'Forced recovery',
   'event.Restore': 'Snapshot restore',
+  'level.debug': 'Debug',
   'level.error': 'Error',
   'level.info': 'Info',
   'level.warning': 'Warning',

@@ -119,6 +119,7 @@ export const words: Record<keyof typeof en, string> = {
   'event.QuarantineFreed': '已删除隔离数据',
   'event.Recovery': '强制恢复',
   'event.Restore': '快照恢复',
+  'level.debug': '调试',
   'level.error': '错误',
   'level.info': '信息',
   'level.warning': '警告',

@@ -1,0 +1,135 @@
+// The number, version, limits and placement of the members.
+
+import { useState } from 'react'
+import { useRead } from '../../api/queries'
+import { useSubnets } from '../../api/subnets'
+import { upgradeTargets } from '../../api/versions'
+import { useT } from '../../i18n'
+import { Field } from '../../ui/Field'
+import { Input } from '../../ui/Input'
+import { Alert } from '../../ui/Notice'
+import { Select } from '../../ui/Select'
+import { numberOf } from '../../ui/useForm'
+import { SIZES } from '../create/request'
+import { SubnetChoice } from '../SubnetChoice'
+import { Editor, Setting, type Config, type State } from './Setting'
+
+export function Size({ instance, config }: State) {
+  const t = useT()
+  const count = instance.Members?.length ?? 0
+  const desired = config?.Size ?? count
+  return (
+    <Setting
+      title={t('resize.title')}
+      value={t(count === 1 ? 'resize.one' : 'resize.members', { count })}
+      note={desired !== count && t('resize.desired', { count: desired })}
+      action={t('resize.submit')}
+      editor={<SizeEditor current={desired} />}
+    />
+  )
+}
+
+function SizeEditor({ current }: { current: number }) {
+  const t = useT()
+  const [size, setSize] = useState(current)
+  const choices = SIZES.map((value) => ({ value: String(value), label: value === current ? t('form.current', { value }) : String(value) }))
+  return (
+    <Editor action="ResizeEtcdInstance" request={{ Size: size }} hint={t('resize.hint')} submit={t('resize.submit')} disabled={size === current}>
+      {(form) => (
+        <>
+          <Field label={t('form.size')} problem={form.problem('Size')}>
+            {(control) => <Select {...control} value={String(size)} onChange={(value) => setSize(Number(value))} choices={choices} />}
+          </Field>
+          {size === 1 && current > 1 && <Alert theme="warning" message={t('resize.alone')} />}
+        </>
+      )}
+    </Editor>
+  )
+}
+
+export function Version({ instance: { Version: version } }: State) {
+  const t = useT()
+  const offered = useRead('DescribeEtcdAvailableVersions', {}, { staleTime: 60_000 }).data
+  const targets = upgradeTargets(version, (offered?.Versions ?? []).map((known) => known.Version ?? ''))
+  return (
+    <Setting
+      title={t('upgrade.title')}
+      value={version}
+      note={offered && targets.length === 0 && t('upgrade.newest', { version })}
+      action={t('upgrade.submit')}
+      editor={targets.length > 0 && <VersionEditor version={version} targets={targets} />}
+    />
+  )
+}
+
+function VersionEditor({ version, targets }: { version: string; targets: string[] }) {
+  const t = useT()
+  const [chosen, choose] = useState(targets[0] ?? '')
+  return (
+    <Editor action="UpgradeEtcdInstance" request={{ EtcdVersion: chosen }} hint={t('upgrade.hint')} submit={t('upgrade.submit')}>
+      {() => (
+        <Field label={t('upgrade.to', { version })}>
+          {(control) => <Select {...control} value={chosen} onChange={choose} choices={targets.map((value) => ({ value, label: value }))} />}
+        </Field>
+      )}
+    </Editor>
+  )
+}
+
+export function Machines({ config }: State) {
+  const t = useT()
+  const value = config && (config.Cpu && config.Mem ? t('machines.value', { cpu: config.Cpu, memory: config.Mem }) : t('machines.none'))
+  return <Setting title={t('machines.title')} value={value} editor={config && <MachinesEditor config={config} />} />
+}
+
+function MachinesEditor({ config }: { config: Config }) {
+  const t = useT()
+  const [cpu, setCpu] = useState(String(config.Cpu ?? ''))
+  const [memory, setMemory] = useState(String(config.Mem ?? ''))
+  // The request also sets the size. The member count would be wrong while a member is being replaced.
+  const InstanceConfig = { Cpu: numberOf(cpu), Mem: numberOf(memory), Size: config.Size }
+  const unchanged = InstanceConfig.Cpu === (config.Cpu ?? undefined) && InstanceConfig.Mem === (config.Mem ?? undefined)
+  return (
+    <Editor action="ModifyEtcdConfiguration" request={{ InstanceConfig }} hint={t('machines.hint')} disabled={unchanged}>
+      {(form) => (
+        <div className="row">
+          <Field label={t('machines.cpu')} problem={form.problem('InstanceConfig.Cpu')}>
+            {(control) => <Input {...control} value={cpu} onChange={setCpu} inputMode="numeric" />}
+          </Field>
+          <Field label={t('machines.memory')} problem={form.problem('InstanceConfig.Mem')}>
+            {(control) => <Input {...control} value={memory} onChange={setMemory} inputMode="numeric" />}
+          </Field>
+        </div>
+      )}
+    </Editor>
+  )
+}
+
+export function Subnets({ instance, config }: State) {
+  const t = useT()
+  return (
+    <Setting
+      title={t('subnets.title')}
+      value={config?.SubnetIds.map((id) => <div key={id}>{id}</div>)}
+      editor={config && <SubnetsEditor vpc={instance.VpcId} current={config.SubnetIds} />}
+    />
+  )
+}
+
+function SubnetsEditor({ vpc, current }: { vpc: string; current: string[] }) {
+  const t = useT()
+  const subnets = useSubnets().filter((subnet) => subnet.VpcId === vpc)
+  const [chosen, choose] = useState(current)
+  const unchanged = chosen.toSorted().join() === current.toSorted().join()
+  return (
+    <Editor
+      action="ModifyEtcdAttribute"
+      request={{ SubnetIds: chosen }}
+      hint={t('subnets.hint')}
+      submit={t('subnets.submit')}
+      disabled={chosen.length === 0 || unchanged}
+    >
+      {(form) => <SubnetChoice subnets={subnets} value={chosen} onChange={choose} problem={form.problem('SubnetIds')} />}
+    </Editor>
+  )
+}

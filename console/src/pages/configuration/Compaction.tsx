@@ -1,0 +1,58 @@
+// How much history etcd keeps.
+
+import { useState } from 'react'
+import type { EtcdAutoCompactionSettings } from '../../api/types'
+import { useT } from '../../i18n'
+import { Field } from '../../ui/Field'
+import { Input } from '../../ui/Input'
+import { Select } from '../../ui/Select'
+import { describeCompaction } from './describe'
+import { Editor, Setting, type State } from './Setting'
+
+type Current = EtcdAutoCompactionSettings | null | undefined
+
+export function Compaction({ config }: State) {
+  const t = useT()
+  const current = config?.AutoCompactionSettings
+  return (
+    <Setting
+      title={t('compaction.title')}
+      value={config && describeCompaction(t, current)}
+      note={config && !current && t('compaction.offNote')}
+      editor={config && <CompactionEditor current={current} />}
+    />
+  )
+}
+
+function CompactionEditor({ current }: { current: Current }) {
+  const t = useT()
+  const [mode, setMode] = useState(current?.AutoCompactionMode ?? 'periodic')
+  const [text, setText] = useState(current?.AutoCompactionRetention ?? '')
+  const retention = text.trim()
+  const unchanged = mode === current?.AutoCompactionMode && retention === current.AutoCompactionRetention
+  const modes = [
+    { value: 'periodic', label: t('compaction.periodic') },
+    { value: 'revision', label: t('compaction.revision') },
+  ]
+  return (
+    <Editor
+      action="ModifyEtcdConfiguration"
+      request={{ AutoCompactionSettings: { AutoCompactionMode: mode, AutoCompactionRetention: retention } }}
+      hint={t('compaction.hint')}
+      disabled={!retention || unchanged}
+    >
+      {(form) => (
+        <div className="row">
+          <Field label={t('compaction.mode')}>{(control) => <Select {...control} value={mode} onChange={setMode} choices={modes} />}</Field>
+          <Field
+            label={t('compaction.retention')}
+            hint={t(mode === 'periodic' ? 'compaction.periodicHint' : 'compaction.revisionHint')}
+            problem={form.problem('AutoCompactionSettings.AutoCompactionRetention')}
+          >
+            {(control) => <Input {...control} value={text} onChange={setText} />}
+          </Field>
+        </div>
+      )}
+    </Editor>
+  )
+}

@@ -1,0 +1,65 @@
+// The name, the description and deletion protection.
+
+import { useState } from 'react'
+import type { Etcd } from '../../api/types'
+import { useT } from '../../i18n'
+import { Field } from '../../ui/Field'
+import { Input, Textarea } from '../../ui/Input'
+import { given } from '../../ui/useForm'
+import { Editor, Setting, useOnOff, type State } from './Setting'
+
+export function Names({ instance }: State) {
+  const t = useT()
+  const note = instance.Description && <span className="pre">{instance.Description}</span>
+  return <Setting title={t('names.title')} value={instance.Name} note={note} editor={<NamesEditor instance={instance} />} />
+}
+
+function NamesEditor({ instance }: { instance: Etcd }) {
+  const t = useT()
+  const [name, setName] = useState(instance.Name)
+  const [description, setDescription] = useState(instance.Description ?? '')
+  const changed = name !== instance.Name || description !== (instance.Description ?? '')
+  // An empty description is sent, because it removes the old one.
+  const request = { ...given({ Name: name }), Description: description }
+  return (
+    <Editor action="ModifyEtcdAttribute" request={request} hint={t('names.hint')} disabled={!changed || !name}>
+      {(form) => (
+        <>
+          <Field label={t('form.name')} problem={form.problem('Name')}>
+            {(control) => <Input {...control} value={name} onChange={setName} />}
+          </Field>
+          <Field label={t('form.description')} problem={form.problem('Description')}>
+            {(control) => <Textarea {...control} value={description} onChange={setDescription} rows={2} />}
+          </Field>
+        </>
+      )}
+    </Editor>
+  )
+}
+
+export function Protection({ instance }: State) {
+  const t = useT()
+  const on = instance.DeletionProtection === true
+  return (
+    <Setting
+      title={t('facts.protection')}
+      value={useOnOff(on)}
+      note={t('protection.hint')}
+      action={t(on ? 'configuration.turnOff' : 'configuration.turnOn')}
+      editor={<ProtectionEditor current={on} />}
+    />
+  )
+}
+
+function ProtectionEditor({ current }: { current: boolean }) {
+  const t = useT()
+  // The dialog keeps its meaning if someone else changes the setting while it is open.
+  const [on] = useState(current)
+  return (
+    <Editor
+      action={on ? 'DisableEtcdInstanceDeletionProtection' : 'EnableEtcdInstanceDeletionProtection'}
+      hint={t(on ? 'protection.offHint' : 'protection.onHint')}
+      submit={t(on ? 'protection.off' : 'protection.on')}
+    />
+  )
+}

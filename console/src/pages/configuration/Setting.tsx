@@ -1,0 +1,112 @@
+// One row of the Configuration tab: a setting's current value, and the dialog that changes it.
+
+import { createContext, useContext, useId, useState, type ReactNode } from 'react'
+import type { ResponseOf } from '../../api/client'
+import type { Etcd } from '../../api/types'
+import { useT } from '../../i18n'
+import { FormDialog } from '../../ui/FormDialog'
+import { Outcome } from '../../ui/Outcome'
+import { Button } from '../../ui/td'
+import { useForm, type Form } from '../../ui/useForm'
+import { useShownInstance } from '../instance/context'
+
+export type Config = ResponseOf<'DescribeEtcdConfiguration'>
+
+export interface State {
+  instance: Etcd
+  /** Undefined if it could not be read. */
+  config: Config | undefined
+}
+
+export function SettingGroup({ title, children }: { title: string; children: ReactNode }) {
+  const id = useId()
+  return (
+    <section className="card" aria-labelledby={id}>
+      <h2 id={id}>{title}</h2>
+      {children}
+    </section>
+  )
+}
+
+interface Editing {
+  title: string
+  close: () => void
+  accept: (task: string | undefined) => void
+}
+
+const EditingContext = createContext<Editing | undefined>(undefined)
+
+interface SettingProps {
+  title: string
+  /** Undefined is shown as "Unknown", never as a default. */
+  value: ReactNode
+  /** A second, quieter line. */
+  note?: ReactNode
+  /** The button's text, "Edit" by default. */
+  action?: string
+  /** A component that renders an `Editor`. It is mounted only while open, so it always starts from the current value. */
+  editor?: ReactNode
+  /** Omits "Change applied", for a change that has no task but takes effect later. */
+  silent?: boolean
+}
+
+export function Setting({ title, value, note, action, editor, silent = false }: SettingProps) {
+  const t = useT()
+  const id = useId()
+  const { InstanceId } = useShownInstance()
+  const [open, setOpen] = useState(false)
+  const [accepted, setAccepted] = useState<{ task: string | undefined }>()
+  const edit = () => {
+    setAccepted(undefined)
+    setOpen(true)
+  }
+  return (
+    <div className="setting" role="group" aria-labelledby={id}>
+      <h3 id={id}>{title}</h3>
+      <div className="setting-value">
+        <div data-value>{value ?? t('configuration.unknown')}</div>
+        {note && <div className="quiet small">{note}</div>}
+        {accepted && !silent && <Outcome id={InstanceId} task={accepted.task} />}
+      </div>
+      {editor && (
+        <Button size="small" variant="outline" aria-describedby={id} aria-haspopup="dialog" onClick={edit}>
+          {action ?? t('configuration.edit')}
+        </Button>
+      )}
+      {open && (
+        <EditingContext value={{ title, close: () => setOpen(false), accept: (task) => setAccepted({ task }) }}>{editor}</EditingContext>
+      )}
+    </div>
+  )
+}
+
+interface EditorProps {
+  /** The API action, and its parameters other than `InstanceId`. */
+  action: string
+  request?: Record<string, unknown>
+  hint: string
+  submit?: string
+  disabled?: boolean
+  children?: (form: Form) => ReactNode
+}
+
+/** The dialog of a `Setting`. It closes when the server accepts the change, and the row then shows the progress. */
+export function Editor({ action, request, hint, submit, disabled = false, children }: EditorProps) {
+  const t = useT()
+  const editing = useContext(EditingContext)
+  if (!editing) throw new Error('an Editor must be inside a Setting')
+  const { InstanceId } = useShownInstance()
+  const form = useForm(action, { InstanceId, ...request }, (_answer, task) => editing.accept(task))
+  return (
+    <FormDialog title={editing.title} form={form} submit={submit ?? t('form.apply')} disabled={disabled} onClose={editing.close}>
+      <p className="quiet">{hint}</p>
+      {children?.(form)}
+    </FormDialog>
+  )
+}
+
+/** Returns "On" or "Off", or undefined if the state is not known. */
+export function useOnOff(on: boolean | null | undefined): string | undefined {
+  const t = useT()
+  return on === null || on === undefined ? undefined : t(on ? 'configuration.on' : 'configuration.off')
+}
