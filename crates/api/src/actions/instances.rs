@@ -179,7 +179,7 @@ action! {
             "Instances" instances: Option<Vec<EtcdHealthSummary>>;
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null,"PublicEndpoint":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

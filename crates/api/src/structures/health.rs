@@ -71,6 +71,8 @@ structure! {
         /// Since when the status is out of date because no controller observes the instance, RFC 3339 in UTC. Null if the
         /// status is current.
         "StaleSince" stale_since: Option<String> => example("2026-11-23T10:00:00Z");
+        /// URL of the public endpoint. Null unless it is open. DescribeEtcdInternet returns the details.
+        "PublicEndpoint" public_endpoint: Option<String> => example("https://etcd.example.com:32000");
     }
 }
 

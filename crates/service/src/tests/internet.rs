@@ -53,6 +53,12 @@ impl Bench {
         self.ask::<DescribeEtcdInternet>(request).await.unwrap()
     }
 
+    async fn listed_endpoint(&self) -> Option<String> {
+        use cetcd_api::actions::{DescribeEtcdHealthSummary, DescribeEtcdHealthSummaryRequest};
+        let answer = self.ask::<DescribeEtcdHealthSummary>(DescribeEtcdHealthSummaryRequest::default()).await.unwrap();
+        answer.instances.unwrap().remove(0).public_endpoint
+    }
+
     async fn change(&self, id: &InstanceId, change: impl FnOnce(&mut Instance)) {
         let mut instance = self.instance(id).await;
         change(&mut instance);
@@ -190,7 +196,9 @@ async fn how_to_reach_it_is_distinguished_from_the_request_to_the_end() {
     let shown = bench.internet(&id).await;
     assert_eq!((shown.open, shown.endpoint.as_deref()), (true, Some("https://etcd.example.com:32000")));
     assert_eq!(shown.allowed_networks.unwrap(), ["10.0.0.0/8"]);
+    assert_eq!(bench.listed_endpoint().await.as_deref(), Some("https://etcd.example.com:32000"));
     bench.set_status(&id, &status(condition(false, "cannot listen"))).await;
+    assert_eq!(bench.listed_endpoint().await, None);
     let shown = bench.internet(&id).await;
     assert_eq!((shown.open, shown.reason.as_str()), (false, "cannot listen"));
 }

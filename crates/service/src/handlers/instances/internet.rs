@@ -9,7 +9,7 @@ use cetcd_api::{
     },
 };
 use cetcd_core::{
-    InstanceId,
+    Instance, InstanceId,
     condition::ConditionKind,
     instance::Internet,
     internet::{is_guarded, network},
@@ -68,7 +68,7 @@ impl Handler<DisableEtcdInternet> for Service {
         let id = &request.instance_id;
         self.retry(id, || async {
             let intent = Intent::Corrects(TaskKind::EnableInternet, Fact::PublicAddressAbandoned);
-            let close = |instance: &mut cetcd_core::Instance| {
+            let close = |instance: &mut Instance| {
                 instance.spec.cluster.internet = None;
                 Ok(())
             };
@@ -93,8 +93,8 @@ impl Handler<DescribeEtcdInternet> for Service {
             status.conditions.iter().find(|condition| condition.kind == ConditionKind::PublicAddressServing)
         });
         let address = status.as_ref().and_then(|status| status.public.as_ref()).filter(|_| wanted.is_some());
-        let open = address.is_some_and(|address| address.opened) && serving.is_some_and(|condition| condition.holds);
-        let scheme = if instance.spec.cluster.security.https { "https" } else { "http" };
+        let open = self.open_public_endpoint(&instance).is_some();
+        let scheme = scheme(&instance);
         let reason = serving.filter(|condition| !condition.holds).map(|condition| context.text(&condition.reason));
         Ok(DescribeEtcdInternetResponse {
             enabled: wanted.is_some(),
@@ -113,6 +113,19 @@ impl Service {
         let holds = |other: &InstanceId| self.view.status(other).is_some_and(|status| status.public.is_some());
         others.iter().filter(|other| other.spec.cluster.internet.is_some() || holds(&other.id)).count()
     }
+
+    /// The URL of the instance's public address, if clients can connect to it.
+    pub(crate) fn open_public_endpoint(&self, instance: &Instance) -> Option<String> {
+        let status = self.view.status(&instance.id).filter(|_| instance.spec.cluster.internet.is_some())?;
+        let is_serving =
+            status.conditions.iter().any(|one| one.kind == ConditionKind::PublicAddressServing && one.holds);
+        let address = status.public.as_ref().filter(|address| address.opened && is_serving)?;
+        Some(format!("{}://{}", scheme(instance), address.host_and_port()))
+    }
+}
+
+fn scheme(instance: &Instance) -> &'static str {
+    if instance.spec.cluster.security.https { "https" } else { "http" }
 }
 
 /// Each network once, in order.

@@ -67,6 +67,7 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
                 last_backup_at: backups.iter().filter(|one| one.is_good()).map(|one| one.taken_at()).max().map(time),
                 database_size: self.monitor.database_bytes(&instance.id),
                 stale_since: self.stale_since(instance).map(time),
+                public_endpoint: self.open_public_endpoint(instance),
             }
         };
         Ok(DescribeEtcdHealthSummaryResponse { instances: Some(found.iter().map(summary).collect()) })
