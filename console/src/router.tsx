@@ -77,6 +77,12 @@ const overview = createRoute({
   component: lazyRouteComponent(() => import('./pages/instance/Overview'), 'Overview'),
 })
 
+const connect = createRoute({
+  getParentRoute: () => instance,
+  path: 'connect',
+  component: lazyRouteComponent(() => import('./pages/connect/ConnectPage'), 'ConnectPage'),
+})
+
 const metrics = createRoute({
   getParentRoute: () => instance,
   path: 'metrics',
@@ -173,7 +179,7 @@ const tree = root.addChildren([
     home,
     instances,
     create,
-    instance.addChildren([overview, metrics, configuration, access, keys, snapshots, instanceTasks, events, logs]),
+    instance.addChildren([overview, connect, metrics, configuration, access, keys, snapshots, instanceTasks, events, logs]),
     tasks,
     audit,
     users,

@@ -27,6 +27,13 @@ describe('code for a cluster', () => {
     expect(python(false)).not.toContain('cetcd credentials issue')
   })
 
+  test('a shell reads the endpoint as one unchanged word', () => {
+    for (const address of [endpoint, 'https://[2001:db8::1]:2379', "https://a:2379/b'c $(d)*"]) {
+      const script = `etcdctl() { printf '%s' "$2"; }\n${clusterSnippets(address, true)[0]!.code}`
+      expect(execFileSync('bash', ['-O', 'failglob', '-c', script], { encoding: 'utf8' })).toBe(address)
+    }
+  })
+
   test('takes IPv6 addresses apart', () => {
     const python = clusterSnippets('https://[2001:db8::1]:2379', true).find((snippet) => snippet.name === 'Python')!
     expect(python.code).toContain('host="2001:db8::1", port=2379, protocol="https"')

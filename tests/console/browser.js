@@ -96,4 +96,18 @@ async function picture(page, name, options = {}) {
   await page.screenshot({ path: path.join(folder, `${name}.png`), animations: 'disabled', ...options });
 }
 
-module.exports = { ORIGIN, PATIENCE, isSound, nothingWentWrong, picture, signIn, start, stop, visit };
+/** Keeps a picture of the whole page in Chinese at 390 pixels, then switches back. The page must be in English. */
+async function pictureOnPhone(page, name) {
+  if (!process.env.CETCD_TEST_PICTURES) return;
+  const size = page.viewportSize();
+  await page.setViewportSize({ width: 390, height: 844 });
+  await page.getByRole('button', { name: '中文' }).click();
+  // The server's messages are fetched again in the other language.
+  await page.waitForFunction(() => /[\u4e00-\u9fff]/.test(document.querySelector('[data-trouble] strong')?.textContent ?? '无'));
+  await isSound(page, `${name} in Chinese, 390 pixels`);
+  await picture(page, name, { fullPage: true });
+  await page.getByRole('button', { name: 'English' }).click();
+  await page.setViewportSize(size);
+}
+
+module.exports = { ORIGIN, PATIENCE, isSound, nothingWentWrong, picture, pictureOnPhone, signIn, start, stop, visit };

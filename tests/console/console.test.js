@@ -4,6 +4,7 @@
 
 require('./chapters/beginning.js');
 require('./chapters/credentials.js');
+require('./chapters/connect.js');
 require('./chapters/members.js');
 require('./chapters/snapshots.js');
 require('./chapters/recovery.js');
@@ -12,4 +13,5 @@ require('./chapters/operations.js');
 require('./chapters/api.js');
 require('./chapters/users.js');
 require('./chapters/everyone.js');
+require('./chapters/banner.js');
 require('./chapters/ending.js');

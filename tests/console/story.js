@@ -11,8 +11,8 @@ const { after, before, test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { PATIENCE, start, stop, visit } = require('./browser.js');
 
-/** The long form (`--e2e`) looks at every view in every dress. */
-const LONG = process.env.CETCD_TEST_LONG === '1';
+/** The long form (`--e2e`) looks at every view in every dress. `make pictures` needs it for the pictures of outages. */
+const LONG = process.env.CETCD_TEST_LONG === '1' || Boolean(process.env.CETCD_TEST_PICTURES);
 /** Whether the server has a binary to run a Prometheus with. */
 const PROMETHEUS = process.env.CETCD_TEST_PROMETHEUS === '1';
 
@@ -76,6 +76,17 @@ function memberProcess(member) {
   return undefined;
 }
 
+/** Kills members and removes their data, as a lost disk does. */
+function lose(names) {
+  const lost = names.map(memberProcess);
+  const wipe = ({ directory }) => fs.rmSync(directory, { recursive: true, force: true });
+  lost.forEach(wipe);
+  for (const member of lost) {
+    process.kill(member.pid, 'SIGKILL');
+    wipe(member); // what it wrote meanwhile
+  }
+}
+
 /** Runs what a user would paste, where the downloaded files are. */
 function shell(text, cwd = story.folder) {
   const env = { PATH: `${path.dirname(process.env.CETCD_TEST_ETCDCTL)}:${process.env.PATH}`, ETCDCTL_API: '3' };
@@ -101,4 +112,4 @@ async function tasksDone(kind, count = 1) {
   await done.nth(count - 1).waitFor();
 }
 
-module.exports = { LONG, NAME, PROMETHEUS, chapter, confirmByName, dialog, memberProcess, members, running, shell, story, tab, tasksDone, until };
+module.exports = { LONG, NAME, PROMETHEUS, chapter, confirmByName, dialog, lose, memberProcess, members, running, shell, story, tab, tasksDone, until };

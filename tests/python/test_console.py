@@ -7,7 +7,7 @@ import subprocess
 import pytest
 from support.alertmanager import alertmanager
 from support.prometheus import found
-from support.server import ROOT, VERSIONS, Server
+from support.server import ROOT, VERSIONS, Server, free_port
 from test_other_sdks import prepared, run
 
 
@@ -22,10 +22,12 @@ def test_the_consoles_own_tests():
 
 @pytest.fixture(scope="module")
 def server():
-    """Members are read every second, so that nobody waits for charts, and keys may be changed."""
+    """Members are read every second, so that nobody waits for charts, and keys may be changed. The public address is on loopback."""
     folder, _ = found()
+    port = free_port()
     with alertmanager() as url:
         server = Server({"CETCD_MONITOR_INTERVAL_SECONDS": "1", "CETCD_CONSOLE_KEYS": "write", "CETCD_ALERTS_ALERTMANAGER": url,
+                         "CETCD_INTERNET_ADDRESS": "127.0.0.1", "CETCD_INTERNET_PORTS": f"{port}-{port}",
                          "CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus" if folder else ""})
         try:
             yield server.start()

@@ -13,9 +13,6 @@ export const LIVELY = 1500
 export const CALM = 5000
 const SLOW = 15_000
 
-/** What changes with records only, so that the stream of events says when. */
-const PACED: string[] = ['DescribeEtcdCredentials']
-
 interface Options {
   enabled?: boolean
   interval?: number | false
@@ -33,7 +30,7 @@ export function useRead<A extends ActionName>(
     queryKey: [session?.region, action, request],
     queryFn: ({ signal }) => call(action, request, signal),
     enabled: enabled && session !== undefined,
-    refetchInterval: () => (interval && PACED.includes(action) ? paced(interval) : interval),
+    refetchInterval: interval,
     staleTime,
   })
 }
@@ -101,6 +98,11 @@ export function useSummaries(id?: string) {
 /** What the members of an instance run with. */
 export function useConfiguration(id: string) {
   return useRead('DescribeEtcdConfiguration', { InstanceId: id }, { interval: CALM })
+}
+
+/** The public address of an instance and its allowed networks. */
+export function useInternet(id: string) {
+  return useRead('DescribeEtcdInternet', { InstanceId: id }, { interval: CALM })
 }
 
 /** Tasks of one instance, or of all, the newest first. */

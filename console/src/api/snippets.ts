@@ -25,7 +25,7 @@ export function clusterSnippets(endpoint: string, tls: boolean): Snippet[] {
 
 function etcdctl(endpoint: string, tls: boolean): string {
   const files = tls ? ` \\\n  --cacert ${FILES.ca} --cert ${FILES.cert} --key ${FILES.key}` : ''
-  return `etcdctl --endpoints ${endpoint}${files} \\\n  put hello world\n`
+  return `etcdctl --endpoints ${shellWord(endpoint)}${files} \\\n  put hello world\n`
 }
 
 function go(endpoint: string, tls: boolean): string {
@@ -51,7 +51,7 @@ ${imports})
 
 func main() {
 ${config}	client, err := clientv3.New(clientv3.Config{
-		Endpoints:   []string{"${endpoint}"},
+		Endpoints:   []string{${JSON.stringify(endpoint)}},
 		DialTimeout: 5 * time.Second,
 ${tls ? '\t\tTLS:         tls,\n' : ''}	})
 	if err != nil {
@@ -107,7 +107,7 @@ ${imports}import static java.nio.charset.StandardCharsets.UTF_8;
 
 public class Hello {
     public static void main(String[] arguments) throws Exception {
-        try (Client client = Client.builder().endpoints("${endpoint}")${context}
+        try (Client client = Client.builder().endpoints(${JSON.stringify(endpoint)})${context}
             .build()) {
             var key = ByteSequence.from("hello", UTF_8);
             client.getKVClient().put(key, ByteSequence.from("world", UTF_8)).get();
@@ -133,7 +133,7 @@ use etcd_client::{${uses}};
 
 #[tokio::main]
 async fn main() -> Result<(), Box<dyn std::error::Error>> {
-${options}    let mut client = Client::connect(["${endpoint}"], ${tls ? 'Some(options)' : 'None'}).await?;
+${options}    let mut client = Client::connect([${JSON.stringify(endpoint)}], ${tls ? 'Some(options)' : 'None'}).await?;
     client.put("hello", "world", None).await?;
     let response = client.get("hello", None).await?;
     println!("{}", response.kvs()[0].value_str()?);
@@ -170,7 +170,7 @@ export function apiSnippets(call: ApiCall, signed?: SignedRequest): Snippet[] {
   const tccli: Snippet = {
     name: 'tccli',
     language: 'sh',
-    code: `printf '%s' ${quote(json)} >request.json\ntccli ${service} ${call.action} --endpoint ${call.origin} --region ${call.region} \\\n  --cli-input-json file://request.json\n`,
+    code: `printf '%s' ${quote(json)} >request.json\ntccli ${service} ${call.action} --endpoint ${shellWord(call.origin)} --region ${shellWord(call.region)} \\\n  --cli-input-json file://request.json\n`,
   }
   const snippets: Snippet[] = [
     { name: 'cetcd', language: 'sh', code: `cetcd api call ${call.action} --json ${quote(json)}\n` },
@@ -215,12 +215,17 @@ client.request('${call.action}', ${json}).then(console.log)
 /** The very request that was signed; it holds for five minutes. */
 function curl(signed: SignedRequest): string {
   const headers = Object.entries(signed.headers).map(([name, value]) => `  -H ${quote(`${name}: ${value}`)} \\\n`)
-  return `curl -sS ${signed.url} \\\n${headers.join('')}  --data-raw ${quote(signed.body)}\n`
+  return `curl -sS ${shellWord(signed.url)} \\\n${headers.join('')}  --data-raw ${quote(signed.body)}\n`
 }
 
 /** One word of a POSIX shell. */
 export function quote(text: string): string {
   return `'${text.replaceAll("'", `'\\''`)}'`
+}
+
+/** Quotes only if the shell would otherwise interpret the text, as it does the brackets of an IPv6 address. */
+function shellWord(text: string): string {
+  return /^[\w@%+:,./-]+$/.test(text) ? text : quote(text)
 }
 
 function pythonText(json: string): string {

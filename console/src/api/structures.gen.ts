@@ -196,6 +196,7 @@ export interface EtcdHealthSummary {
   LastBackupAt?: string | null
   DatabaseSize?: number | null
   StaleSince?: string | null
+  PublicEndpoint?: string | null
 }
 
 export interface EtcdKey {

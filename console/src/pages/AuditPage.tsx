@@ -8,6 +8,7 @@ import { useT } from '../i18n'
 import { useSession } from '../session'
 import { Code, Copyable } from '../ui/Copy'
 import { Input } from '../ui/Input'
+import { Prose } from '../ui/Prose'
 import { Empty, Failure, Waiting } from '../ui/States'
 import { Scrolling, Table, useDisclosure } from '../ui/Table'
 import { Button } from '../ui/td'
@@ -126,7 +127,7 @@ function Details({ record }: { record: EtcdAuditRecord }) {
   const t = useT()
   return (
     <div className="stack facts-wide">
-      {record.Message && <p className="problem">{record.Message}</p>}
+      {record.Message && <p className="problem"><Prose text={record.Message} /></p>}
       <dl className="facts">
         <dt>SecretId</dt>
         <dd className="mono small">{record.SecretId}</dd>

@@ -3,13 +3,13 @@ import { useMemo, useState } from 'react'
 import { useInstances, useRead, useSummaries } from '../api/queries'
 import type { Etcd, EtcdHealthSummary } from '../api/types'
 import { useT } from '../i18n'
-import { DeleteInstance } from './DeleteInstance'
+import { addressesOf } from './addresses'
+import { AddressList } from './AddressList'
 import { fleet, grade, GRADES, ORDERS, type Row } from './fleet'
 import { isUnobserved } from './health'
 import { bytes } from './snapshots/backups'
 import { matches, type ListSearch } from './match'
 import { Trouble } from './Trouble'
-import { Copyable } from '../ui/Copy'
 import { Pager } from '../ui/Pager'
 import { Select } from '../ui/Select'
 import { Empty, Failure, Waiting } from '../ui/States'
@@ -29,7 +29,6 @@ export function InstancesPage() {
   const search = useSearch({ from: '/shell/instances' })
   const navigate = useNavigate({ from: '/instances' })
   const [page, setPage] = useState(0)
-  const [deleting, setDeleting] = useState<Etcd>()
   const all = instances.data
   const summaries = useSummaries()
   const rows = useMemo(() => fleet(all ?? [], summaries ?? [], search.order), [all, summaries, search.order])
@@ -82,12 +81,11 @@ export function InstancesPage() {
               }
             />
           ) : (
-            <Instances rows={found.slice(current * ROWS, (current + 1) * ROWS)} onDelete={setDeleting} />
+            <Instances rows={found.slice(current * ROWS, (current + 1) * ROWS)} />
           )}
           <Pager page={current} pages={pages} onChange={setPage} />
         </>
       )}
-      {deleting && <DeleteInstance instance={deleting} onClose={() => setDeleting(undefined)} />}
     </>
   )
 }
@@ -157,8 +155,9 @@ function Filters({ all, search, narrow }: FiltersProps) {
   )
 }
 
-function Instances({ rows, onDelete }: { rows: Row[]; onDelete: (instance: Etcd) => void }) {
+function Instances({ rows }: { rows: Row[] }) {
   const t = useT()
+  const navigate = useNavigate()
   return (
     <Scrolling label={t('instances.title')}>
       <Table
@@ -185,26 +184,30 @@ function Instances({ rows, onDelete }: { rows: Row[]; onDelete: (instance: Etcd)
           {
             title: t('column.endpoint'),
             cell: (instance) => (
-              <>
-                {instance.Endpoint ? <Copyable text={instance.Endpoint} /> : <span className="quiet">–</span>}
+              <div>
+                <Addresses instance={instance} />
                 <div className="quiet mono small">{instance.VpcId}</div>
-              </>
+              </div>
             ),
           },
         ]}
         actions={(instance) => (
           <RowButton
-            danger
-            disabled={instance.Status === 'deleting'}
-            aria-label={t('delete.of', { name: instance.Name })}
-            onClick={() => onDelete(instance)}
+            className="row-link"
+            aria-label={t('instances.connectTo', { name: instance.Name })}
+            onClick={() => void navigate({ to: '/instances/$id/connect', params: { id: instance.InstanceId } })}
           >
-            {t('delete.action')}
+            {t('instance.connect')}
           </RowButton>
         )}
       />
     </Scrolling>
   )
+}
+
+function Addresses({ instance }: { instance: Row }) {
+  const addresses = addressesOf(instance.Endpoint, instance.health?.PublicEndpoint, location.hostname)
+  return addresses.length > 0 ? <AddressList addresses={addresses} /> : <span className="quiet">–</span>
 }
 
 /** What is wrong, if anything, beside the word for what is being done. */

@@ -3,6 +3,7 @@
 import { useEffect, useState } from 'react'
 import type { TaskStepInfo } from '../api/types'
 import { useT } from '../i18n'
+import { Prose } from '../ui/Prose'
 import { Status } from '../ui/Status'
 import { duration } from '../ui/Time'
 
@@ -24,7 +25,7 @@ export function Steps({ steps }: { steps: TaskStepInfo[] }) {
             <Status of="state" value={step.LifeState} />
             {step.StartAt && <span className="quiet small">{duration(step.StartAt, step.EndAt, now)}</span>}
           </div>
-          {step.FailedMsg && <div className="problem">{step.FailedMsg}</div>}
+          {step.FailedMsg && <div className="problem"><Prose text={step.FailedMsg} /></div>}
         </li>
       ))}
     </ol>

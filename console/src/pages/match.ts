@@ -1,6 +1,6 @@
 // What the list shows of all that there is.
 
-import type { Etcd } from '../api/types'
+import type { Row } from './fleet'
 
 /** What the list is narrowed to, kept in its address. */
 export interface ListSearch {
@@ -11,13 +11,14 @@ export interface ListSearch {
   order?: string
 }
 
-export function matches(instance: Etcd, { q, status, vpc }: ListSearch): boolean {
+export function matches(instance: Row, { q, status, vpc }: ListSearch): boolean {
   const words = q?.trim().toLowerCase() ?? ''
+  const addresses = [instance.Endpoint, instance.health?.PublicEndpoint]
   return (
     (!status || instance.Status === status) &&
     (!vpc || instance.VpcId === vpc) &&
     (!words ||
-      [instance.InstanceId, instance.Name, instance.Description, instance.Endpoint, instance.Version].some((text) =>
+      [instance.InstanceId, instance.Name, instance.Description, instance.Version, ...addresses].some((text) =>
         text?.toLowerCase().includes(words),
       ))
   )

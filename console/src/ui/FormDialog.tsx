@@ -11,11 +11,12 @@ interface Props {
   title: string
   form: Form
   submit: string
+  disabled?: boolean
   onClose: () => void
   children: ReactNode
 }
 
-export function FormDialog({ title, form, submit, onClose, children }: Props) {
+export function FormDialog({ title, form, submit, disabled = false, onClose, children }: Props) {
   const t = useT()
   const id = useId()
   return (
@@ -27,7 +28,7 @@ export function FormDialog({ title, form, submit, onClose, children }: Props) {
           <Button variant="outline" onClick={onClose}>
             {t('common.cancel')}
           </Button>
-          <Button type="submit" form={id} theme="primary" loading={form.busy}>
+          <Button type="submit" form={id} theme="primary" loading={form.busy} disabled={disabled}>
             {submit}
           </Button>
         </>

@@ -3,6 +3,7 @@
 import { useTasks, useTaskSteps } from '../api/queries'
 import { useT } from '../i18n'
 import { Alert } from './Notice'
+import { Prose } from './Prose'
 
 interface Props {
   /** The instance; absent where the change was of none. */
@@ -24,12 +25,12 @@ function TaskOutcome({ id, task }: { id: string; task: string }) {
   if (state === 'done') return <Alert theme="success" role="status" message={t('outcome.done')} />
   const trouble = steps.findLast((step) => step.FailedMsg)
   if (state === 'failed') {
-    return <Alert theme="error" role="alert" message={t('outcome.failed', { reason: trouble?.FailedMsg ?? '' })} />
+    return <Alert theme="error" role="alert" message={<Prose text={t('outcome.failed', { reason: trouble?.FailedMsg ?? '' })} />} />
   }
   const now = trouble ?? steps.find((step) => step.LifeState === 'running')
   const step = now ? t.word('step', now.Step) : ''
   return trouble ? (
-    <Alert theme="warning" role="status" message={t('outcome.waits', { step, reason: trouble.FailedMsg ?? '' })} />
+    <Alert theme="warning" role="status" message={<Prose text={t('outcome.waits', { step, reason: trouble.FailedMsg ?? '' })} />} />
   ) : (
     <Alert theme="info" role="status" message={t(step ? 'outcome.process' : 'outcome.started', { step })} />
   )

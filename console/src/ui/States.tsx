@@ -4,6 +4,7 @@ import type { ReactNode } from 'react'
 import { ApiError, NetworkError } from '../api/client'
 import { useT, type Key } from '../i18n'
 import { Alert } from './Notice'
+import { Prose } from './Prose'
 import { Button, Loading } from './td'
 
 export function Waiting() {
@@ -55,8 +56,10 @@ export function Failure({ error, retry }: { error: unknown; retry?: () => void }
     return (
       <Alert theme="error" role="alert" operation={again} message={
         <>
-          <div>{error.message}</div>
-          {next && <div>{t(next)}</div>}
+          <div>
+            <Prose text={error.message} />
+          </div>
+          {next && <div><Prose text={t(next)} /></div>}
           <div className="quiet mono small">
             {error.code}
             {error.requestId && ` · ${error.requestId}`}

@@ -32,10 +32,11 @@ const STATE: Record<string, Tone> = {
   missing: 'bad',
   pending: 'idle',
 }
+const CERTIFICATE: Record<string, Tone> = { valid: 'good', revoking: 'busy' }
 
-const TONES = { status: INSTANCE, member: MEMBER, state: STATE }
+const TONES = { status: INSTANCE, member: MEMBER, state: STATE, certificate: CERTIFICATE }
 
-/** A state of the API's: of an instance, a member, or a task and its steps. */
+/** A state of the API's: of an instance, a member, a certificate, or a task and its steps. */
 export function Status({ of, value }: { of: keyof typeof TONES; value: string }) {
   const t = useT()
   const tone: Tone = TONES[of][value] ?? 'idle'

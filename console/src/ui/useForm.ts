@@ -23,7 +23,11 @@ export interface Form {
   task?: string
 }
 
-export function useForm(action: string, request: Record<string, unknown>, onDone?: (answer: Record<string, unknown>) => void): Form {
+export function useForm(
+  action: string,
+  request: Record<string, unknown>,
+  onDone?: (answer: Record<string, unknown>, task: string | undefined) => void,
+): Form {
   const schema = useSchema()
   const begin = useBegin()
   const [tried, setTried] = useState(false)
@@ -46,7 +50,7 @@ export function useForm(action: string, request: Record<string, unknown>, onDone
       const { answer, task } = await begin(action, request, instance)
       setAccepted({ request: JSON.stringify(request), task })
       setTried(false)
-      onDone?.(answer)
+      onDone?.(answer, task)
       return true
     } catch (failure) {
       setError(failure)

@@ -13,7 +13,7 @@ const read = (folder, name) => fs.readFileSync(path.join(folder, name), 'utf8');
 
 /** Downloads the files that a client needs into `folder`, and says how many authorities they trust. */
 async function download(folder) {
-  await tab('Access').click();
+  await tab('Connect').click();
   for (const name of FILES) {
     const [file] = await Promise.all([
       story.page.waitForEvent('download'),
@@ -34,8 +34,7 @@ chapter('the downloaded files and the line to paste let etcdctl in', async ({ pa
   await page.getByRole('tab', { name: 'Go' }).click();
   await page.keyboard.press('ArrowRight');
   await page.getByText('pip install etcd3gw').waitFor();
-  await isSound(page, 'access');
-  await picture(page, 'access');
+  await isSound(page, 'the sample code');
 });
 
 chapter('credentials are replaced through the dialog: first both let a client in, then the new ones alone', async ({ page, folder, etcdctl }) => {
@@ -64,7 +63,7 @@ chapter('credentials are replaced through the dialog: first both let a client in
 });
 
 chapter('a user of the cluster gets a role, which says what it may do with which keys', async ({ page }) => {
-  await tab('Access').click();
+  await tab('etcd users').click();
   await page.getByText('Authentication is off').waitFor();
   const roles = page.getByRole('region', { name: 'etcd roles' });
   await roles.getByRole('button', { name: 'New role' }).click();

@@ -9,7 +9,8 @@ const { ORIGIN, isSound, nothingWentWrong, picture } = require('../browser.js');
 const { NAME, chapter, memberProcess } = require('../story.js');
 
 chapter('a deletion needs the name, and the cluster is gone', async ({ page, id }) => {
-  await page.getByRole('button', { name: `Delete ${NAME}` }).click();
+  await page.goto(`${ORIGIN}/instances/${id}/configuration`);
+  await page.getByRole('region', { name: 'Danger zone' }).getByRole('button', { name: 'Delete instance' }).click();
   const confirm = page.getByTestId('confirm');
   assert.ok(await confirm.isDisabled());
   await page.getByLabel(`Type ${NAME} to confirm`).fill('order');

@@ -18,6 +18,7 @@ chapter('it is all there in Chinese, in the dark and on a phone', async ({ id })
     [`/instances/${id}`, NAME, 'overview-phone'],
     [`/instances/${id}/metrics`, NAME, 'metrics-phone'],
     [`/instances/${id}/configuration`, NAME],
+    [`/instances/${id}/connect`, NAME],
     [`/instances/${id}/access`, NAME],
     [`/instances/${id}/snapshots`, NAME, 'snapshots-phone'],
     [`/instances/${id}/keys`, NAME],
@@ -60,14 +61,20 @@ chapter('by keyboard alone: past the navigation, into the list, through a dialog
   await picture(page, 'list');
   await page.keyboard.press('Tab');
   await page.keyboard.press('Enter'); // "Skip to content"
-  const remove = page.getByRole('button', { name: `Delete ${NAME}` });
-  for (let presses = 0; !(await remove.evaluate((button) => button === document.activeElement)); presses++) {
-    assert.ok(presses < 30, 'the button is not reached');
-    await page.keyboard.press('Tab');
-  }
-  await page.keyboard.press('Enter');
+  const press = async (name) => {
+    const button = page.getByRole('button', { name });
+    await button.waitFor();
+    for (let presses = 0; !(await button.evaluate((one) => one === document.activeElement)); presses++) {
+      assert.ok(presses < 40, `${name} is not reached`);
+      await page.keyboard.press('Tab');
+    }
+    await page.keyboard.press('Enter');
+    return button;
+  };
+  await press(`Connect to ${NAME}`);
+  const open = await press('Open to a network');
   await page.getByRole('dialog').waitFor();
   await page.keyboard.press('Escape');
   await page.getByRole('dialog').waitFor({ state: 'detached' });
-  await until('the focus is where it was', () => remove.evaluate((button) => button === document.activeElement));
+  await until('the focus is where it was', () => open.evaluate((button) => button === document.activeElement));
 });

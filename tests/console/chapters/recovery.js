@@ -2,20 +2,8 @@
 'use strict';
 
 const assert = require('node:assert/strict');
-const fs = require('node:fs');
-const { isSound, picture } = require('../browser.js');
-const { LONG, chapter, confirmByName, dialog, memberProcess, members, running, tab, tasksDone, until } = require('../story.js');
-
-/** Kills members and removes their data, as a lost disk does. */
-function lose(names) {
-  const lost = names.map(memberProcess);
-  const wipe = ({ directory }) => fs.rmSync(directory, { recursive: true, force: true });
-  lost.forEach(wipe);
-  for (const member of lost) {
-    process.kill(member.pid, 'SIGKILL');
-    wipe(member); // what it wrote meanwhile
-  }
-}
+const { isSound, picture, pictureOnPhone } = require('../browser.js');
+const { LONG, chapter, confirmByName, dialog, lose, memberProcess, members, running, tab, tasksDone, until } = require('../story.js');
 
 chapter('a lost quorum is recovered from through the dialog, which tells first what is left', async ({ page, etcdctl }) => {
   await tab('Overview').click();
@@ -25,7 +13,15 @@ chapter('a lost quorum is recovered from through the dialog, which tells first w
   const survivor = names.find((name) => name !== leader);
   lose(names.filter((name) => name !== survivor));
   await page.locator('[data-condition=Quorum].condition-bad').getByText('The cluster has lost quorum', { exact: true }).waitFor();
-  await page.getByRole('button', { name: 'Force recovery' }).click();
+  const banner = page.locator('[data-trouble]');
+  await banner.getByText('of 3 voting members').waitFor();
+  await banner.getByRole('button', { name: 'Force recovery' }).waitFor();
+  await page.locator('[data-condition=Quorum] .advice code').first().waitFor();
+  assert.doesNotMatch(await page.locator('main').innerText(), /`/);
+  await isSound(page, 'the outage');
+  await picture(page, 'outage');
+  await pictureOnPhone(page, 'outage-phone');
+  await banner.getByRole('button', { name: 'Force recovery' }).click();
   await dialog().getByRole('row', { name: survivor }).getByText('Will be kept').waitFor();
   await dialog().getByText(`${survivor} will be kept. The cluster restarts from its data.`).waitFor();
   await dialog().getByText('All other members will be stopped and replaced').waitFor();

@@ -55,7 +55,7 @@ export const common = {
   'next.input': 'Correct the value named above and try again.',
   'next.internal': "Try again. For details, search the server's log for the RequestId below.",
   'next.limit':
-    'Delete resources that you no longer need. To allow more instances, raise the server setting limits.instances_per_region.',
+    'Delete resources that you no longer need. To allow more instances, raise the server setting `limits.instances_per_region`.',
   'next.rate': 'Too many requests. Wait a moment and try again.',
   'next.unavailable': 'A required resource is unavailable. Fix the cause shown above, then try again.',
   'next.unsupported': 'This server does not support the operation.',

@@ -67,7 +67,7 @@ export const configuration = {
   'names.title': 'Name and description',
   'auth.enable': 'Authentication',
   'auth.hint':
-    "Turns etcd's built-in authentication on or off. The client certificate on the Access tab authenticates as root.",
+    "Turns etcd's built-in authentication on or off. The client certificate on the Connect tab authenticates as root.",
   'auth.password': 'Password',
   'auth.passwordHint': "The password of etcd's root user.",
   'auth.title': 'Authentication',

@@ -3,10 +3,12 @@
 import { api } from './api'
 import { common } from './common'
 import { configuration } from './configuration'
+import { connect } from './connect'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
 import { operations } from './operations'
+import { outage } from './outage'
 import { snapshots } from './snapshots'
 import { users } from './users'
 import { words } from './words'
@@ -15,6 +17,8 @@ export const en = {
   ...common,
   ...instances,
   ...instance,
+  ...connect,
+  ...outage,
   ...configuration,
   ...snapshots,
   ...keys,

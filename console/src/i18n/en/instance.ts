@@ -2,8 +2,9 @@
 
 export const instance = {
   // An instance
-  'instance.access': 'Access',
+  'instance.access': 'etcd users',
   'instance.configuration': 'Configuration',
+  'instance.connect': 'Connect',
   'instance.events': 'Events',
   'instance.gone': 'Instance {id} not found',
   'instance.goneHint':

@@ -6,6 +6,7 @@ export const instances = {
   'instances.anyVpc': 'All VPCs',
   'instances.back': 'Back to instances',
   'instances.clear': 'Clear filters',
+  'instances.connectTo': 'Connect to {name}',
   'instances.create': 'Create instance',
   'instances.filterStatus': 'Filter by status',
   'instances.filterVpc': 'Filter by VPC',
@@ -23,10 +24,12 @@ export const instances = {
   'delete.action': 'Delete',
   'delete.confirm': 'Delete permanently',
   'delete.lost': 'Instance {id}, its members ({members}) and all its keys will be deleted. This cannot be undone.',
-  'delete.of': 'Delete {name}',
   'delete.protected': 'Deletion protection is on. Turn it off before you delete this instance.',
   'delete.title': 'Delete {name}?',
   'delete.unprotect': 'Turn off deletion protection',
+  'danger.title': 'Danger zone',
+  'danger.hint': 'Deleting the instance removes its members and all its keys. This cannot be undone.',
+  'danger.delete': 'Delete instance',
   'confirm.type': 'Type {name} to confirm',
 
   // Creation
@@ -36,6 +39,8 @@ export const instances = {
   'create.diskHint': "The database quota is half the disk size, up to 8 GiB. Leave empty to use the server's default.",
   'create.domainsHint': 'These names are added to the server certificate. Wildcards such as *.example.com are allowed.',
   'create.downloaded': '{version} (needs a download)',
+  'create.duplicate':
+    'An instance named "{name}" already exists in this region. If you create another, you will need their IDs to tell them apart.',
   'create.full':
     'This account has reached its instance limit in this region ({limit}). Delete an instance before you create another.',
   'create.ipsHint': 'These addresses are added to the server certificate.',

@@ -24,7 +24,7 @@ export const keys = {
   'keys.noMatch': 'No keys have this prefix',
   'keys.noMatchHint': 'Prefixes are case-sensitive.',
   'keys.none': 'No keys yet',
-  'keys.noneHint': 'To write a key, use the etcdctl command on the Access tab.',
+  'keys.noneHint': 'To write a key, use the etcdctl command on the Connect tab.',
   'keys.off': 'Key browsing is turned off on this server',
   'keys.offHint':
     'To turn it on, set console.keys to "read" or "write" in the server\'s settings. It is off by default because users who manage clusters may not be allowed to read their data.',
@@ -34,7 +34,7 @@ export const keys = {
   'keys.title': 'Keys',
   'keys.truncated': 'The value is {size}. Only its beginning is shown.',
   'keys.unsupported': 'This server does not support key browsing',
-  'keys.unsupportedHint': 'Use etcdctl get with the connection options on the Access tab.',
+  'keys.unsupportedHint': 'Use etcdctl get with the connection options on the Connect tab.',
   'keys.value': 'Value',
   'keys.version': 'Version (number of writes)',
   'keys.view.hex': 'Hex',

@@ -50,7 +50,7 @@ export const common: Record<keyof typeof en, string> = {
   'next.gone': '该资源可能已被删除，或位于其他地域。',
   'next.input': '请修改上面指出的值后重新提交。',
   'next.internal': '请重试。如需详情，请在服务器日志中搜索下方的 RequestId。',
-  'next.limit': '请删除不再需要的资源。如需更多实例，请调高服务器配置项 limits.instances_per_region。',
+  'next.limit': '请删除不再需要的资源。如需更多实例，请调高服务器配置项 `limits.instances_per_region`。',
   'next.rate': '请求过于频繁。请稍后重试。',
   'next.unavailable': '所需资源暂不可用。请排除上述原因后重试。',
   'next.unsupported': '此服务器不支持该操作。',

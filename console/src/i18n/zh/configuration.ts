@@ -63,7 +63,7 @@ export const configuration: Record<keyof typeof en, string> = {
   'names.hint': '名称和描述仅用于显示。修改它们不会重启任何成员。',
   'names.title': '名称与描述',
   'auth.enable': '身份认证',
-  'auth.hint': '开启或关闭 etcd 内置的身份认证。“访问凭证”页中的客户端证书对应 root 用户。',
+  'auth.hint': '开启或关闭 etcd 内置的身份认证。“连接”页中的客户端证书对应 root 用户。',
   'auth.password': '密码',
   'auth.passwordHint': 'etcd 的 root 用户密码。',
   'auth.title': '身份认证',

@@ -4,10 +4,12 @@ import type { Table } from '..'
 import { api } from './api'
 import { common } from './common'
 import { configuration } from './configuration'
+import { connect } from './connect'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
 import { operations } from './operations'
+import { outage } from './outage'
 import { snapshots } from './snapshots'
 import { users } from './users'
 import { words } from './words'
@@ -16,6 +18,8 @@ export const zh: Table = {
   ...common,
   ...instances,
   ...instance,
+  ...connect,
+  ...outage,
   ...configuration,
   ...snapshots,
   ...keys,

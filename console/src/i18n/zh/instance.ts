@@ -3,8 +3,9 @@
 import type { instance as en } from '../en/instance'
 
 export const instance: Record<keyof typeof en, string> = {
-  'instance.access': '访问凭证',
+  'instance.access': 'etcd 用户',
   'instance.configuration': '配置',
+  'instance.connect': '连接',
   'instance.events': '事件',
   'instance.gone': '未找到实例 {id}',
   'instance.goneHint': '该实例可能已被删除，或位于其他地域。可在页面顶部切换地域。',

@@ -9,6 +9,7 @@ import { Failure, Waiting } from '../../ui/States'
 import { Alert } from '../../ui/Notice'
 import { Button } from '../../ui/td'
 import { focusFirstProblem, useForm } from '../../ui/useForm'
+import { DuplicateName } from './DuplicateName'
 import { ClusterStep, NetworkStep, OptionsStep } from './steps'
 import { EMPTY, stepOf, STEPS, toRequest, type Draft } from './request'
 import { Review } from './Review'
@@ -104,6 +105,7 @@ function Wizard() {
           {step === 0 && <ClusterStep draft={draft} set={set} problem={form.problem} offered={offered} />}
           {step === 1 && <NetworkStep draft={draft} set={set} problem={form.problem} subnets={subnets} />}
           {step === 2 && <OptionsStep draft={draft} set={set} problem={form.problem} />}
+          {step === last && <DuplicateName name={draft.name} />}
           {step === last && <Review draft={draft} />}
           {form.error !== undefined && <Failure error={form.error} />}
           <div className="wizard-buttons">

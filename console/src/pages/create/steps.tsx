@@ -10,6 +10,7 @@ import { Input, Textarea } from '../../ui/Input'
 import { Checkbox } from '../../ui/td'
 import { PrometheusChoice } from '../PrometheusChoice'
 import { SubnetChoice } from '../SubnetChoice'
+import { DuplicateName } from './DuplicateName'
 import { SIZES, type Draft } from './request'
 
 interface Props {
@@ -30,6 +31,7 @@ export function ClusterStep({ draft, set, problem, offered }: Props & { offered:
       <Field label={t('form.name')} hint={t('create.nameHint')} problem={problem('Name')} required>
         {(control) => <Input {...control} value={draft.name} onChange={(name) => set({ name })} autoFocus />}
       </Field>
+      <DuplicateName name={draft.name} />
       <div className="row">
         <Field label={t('column.version')} hint={t('create.versionHint')} problem={problem('EtcdVersion')} required>
           {(control) => (

@@ -10,6 +10,7 @@ import { useSession } from '../../session'
 import { Code } from '../../ui/Copy'
 import { Confirm } from '../../ui/Confirm'
 import { Field } from '../../ui/Field'
+import { Prose } from '../../ui/Prose'
 import { Failure } from '../../ui/States'
 import { Tabs } from '../../ui/Tabs'
 import { Alert } from '../../ui/Notice'
@@ -84,7 +85,9 @@ export function ActionPanel({ schema, name, info }: Props) {
           <h2 id="action" className="mono">
             {name}
           </h2>
-          <p>{info.description}</p>
+          <p>
+            <Prose text={info.description} />
+          </p>
           <p className="quiet small">
             {t(info['x-changes'] ? 'explorer.isChange' : 'explorer.isRead')}
             {info['x-extension'] && ` · ${t('explorer.extension')}`}

@@ -2,6 +2,7 @@
 
 import { resolve, type Node, type Schema } from '../../api/schema'
 import { useT } from '../../i18n'
+import { Prose } from '../../ui/Prose'
 import { Scrolling, Table } from '../../ui/Table'
 
 interface Row {
@@ -67,7 +68,7 @@ export function FieldTable({ schema, node, label }: { schema: Schema; node: Node
             title: t('column.meaning'),
             cell: (row) => (
               <>
-                {row.description}
+                <Prose text={row.description} />
                 {row.limits && <div className="quiet small mono">{row.limits}</div>}
               </>
             ),

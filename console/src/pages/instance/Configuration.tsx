@@ -15,6 +15,7 @@ import { SIZES } from '../create/request'
 import { useShownInstance } from './context'
 import { Authentication } from './Authentication'
 import { Charge } from './Charge'
+import { DangerZone } from './DangerZone'
 import { Operations, Pause } from './Operations'
 import { Settings } from './Settings'
 import { SubnetsForm } from './SubnetsForm'
@@ -40,6 +41,7 @@ export function Configuration() {
       <Pause instance={instance} />
       <Protection instance={instance} />
       <Charge />
+      <DangerZone />
     </div>
   )
 }

@@ -7,11 +7,13 @@ import { paced } from '../../api/live'
 import type { EtcdEvent } from '../../api/types'
 import { useT } from '../../i18n'
 import { useSession } from '../../session'
+import { Prose } from '../../ui/Prose'
 import { Select } from '../../ui/Select'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { Time } from '../../ui/Time'
 import { useShownInstance } from './context'
+import { Reason } from '../Reason'
 
 const PAGE = 50
 const LEVELS = ['info', 'warning', 'error'] as const
@@ -88,8 +90,10 @@ function Row({ event }: { event: EtcdEvent }) {
         <span className="hidden"> {t.word('level', event.Level)}</span>
       </span>
       <div>
-        <div>{event.Message}</div>
-        {event.Reason && <div className="quiet small">{event.Reason}</div>}
+        <div>
+          <Prose text={event.Message} />
+        </div>
+        {event.Reason && <div className="quiet small"><Reason text={event.Reason} /></div>}
         {event.Member && <div className="quiet mono small">{event.Member}</div>}
       </div>
       <span className="quiet small">

@@ -4,6 +4,7 @@ import { useState } from 'react'
 import { useTasks, useTaskSteps } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Alert } from '../../ui/Notice'
+import { Prose } from '../../ui/Prose'
 import { Button } from '../../ui/td'
 
 function stored(key: string): string | null {
@@ -37,7 +38,9 @@ export function FailedTask({ id }: { id: string }) {
       message={
         <>
           <strong>{t('failed.title', { task: t.word('task', failed.TaskType) })}</strong>
-          <div>{steps?.findLast((step) => step.FailedMsg)?.FailedMsg}</div>
+          <div>
+            <Prose text={steps?.findLast((step) => step.FailedMsg)?.FailedMsg} />
+          </div>
         </>
       }
       operation={

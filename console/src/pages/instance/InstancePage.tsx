@@ -1,14 +1,11 @@
-import { Link, Outlet, useNavigate, useParams } from '@tanstack/react-router'
-import { useState } from 'react'
+import { Link, Outlet, useParams } from '@tanstack/react-router'
 import { useInstance, useSummaries } from '../../api/queries'
 import { useHasAction } from '../../api/schema'
 import { useT } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Status } from '../../ui/Status'
-import { Button } from '../../ui/td'
-import { DeleteInstance } from '../DeleteInstance'
-import { Trouble } from '../Trouble'
+import { Banner } from '../outage/Banner'
 import { InstanceContext } from './context'
 import { FailedTask } from './FailedTask'
 
@@ -16,8 +13,6 @@ export function InstancePage() {
   const t = useT()
   const { id } = useParams({ from: '/shell/instances/$id' })
   const instance = useInstance(id)
-  const navigate = useNavigate()
-  const [deleting, setDeleting] = useState(false)
   const tellsEvents = useHasAction('DescribeEtcdEvents')
   const health = useSummaries(id)?.[0]
   const shown = instance.data
@@ -39,25 +34,20 @@ export function InstancePage() {
         <h1>{shown.Name}</h1>
         <Status of="status" value={shown.Status} />
         <Copyable text={shown.InstanceId} />
-        <div className="heading-action">
-          <Button
-            theme="danger"
-            variant="outline"
-            size="small"
-            disabled={shown.Status === 'deleting'}
-            onClick={() => setDeleting(true)}
-          >
-            {t('delete.action')}
-          </Button>
-        </div>
+        <Link to="/instances/$id/connect" params={{ id }} className="button-link heading-action">
+          {t('instance.connect')}
+        </Link>
       </div>
       {instance.error && <Failure error={instance.error} retry={() => void instance.refetch()} />}
       <div className="headline" aria-live="polite">
-        {health?.Trouble && <Trouble summary={health} />}
+        {health?.Trouble && <Banner summary={health} />}
       </div>
       <nav className="subnav" aria-label={t('instance.views')}>
         <Link to="/instances/$id" params={{ id }} activeOptions={{ exact: true }}>
           {t('instance.overview')}
+        </Link>
+        <Link to="/instances/$id/connect" params={{ id }}>
+          {t('instance.connect')}
         </Link>
         <Link to="/instances/$id/metrics" params={{ id }} search={{}}>
           {t('instance.metrics')}
@@ -88,13 +78,6 @@ export function InstancePage() {
       </nav>
       <FailedTask key={id} id={id} />
       <Outlet />
-      {deleting && (
-        <DeleteInstance
-          instance={shown}
-          onClose={() => setDeleting(false)}
-          onDeleted={() => void navigate({ to: '/instances' })}
-        />
-      )}
     </InstanceContext>
   )
 }

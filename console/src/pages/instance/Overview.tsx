@@ -1,16 +1,17 @@
-import { useCreation, useHealth, useTasks } from '../../api/queries'
-import { useHasAction } from '../../api/schema'
+import { useCreation, useHealth, useInternet, useTasks } from '../../api/queries'
 import type { Etcd, EtcdActivity, EtcdCondition } from '../../api/types'
 import { useT } from '../../i18n'
-import { Copyable } from '../../ui/Copy'
 import { Alert } from '../../ui/Notice'
+import { Prose } from '../../ui/Prose'
 import { Failure, Waiting } from '../../ui/States'
 import { Time } from '../../ui/Time'
+import { addressesOf } from '../addresses'
+import { AddressList } from '../AddressList'
 import { problemTitle, reasonLines } from '../health'
+import { Reason } from '../Reason'
 import { Steps } from '../Steps'
 import { ChiefCharts } from './ChiefCharts'
 import { useShownInstance } from './context'
-import { Recover } from './Recover'
 import { Silences } from './Silences'
 import { Topology } from './Topology'
 import { UnderWay } from './UnderWay'
@@ -18,6 +19,8 @@ import { UnderWay } from './UnderWay'
 export function Overview() {
   const t = useT()
   const instance = useShownInstance()
+  const internet = useInternet(instance.InstanceId).data
+  const addresses = addressesOf(instance.Endpoint, internet?.Open ? internet.Endpoint : null, location.hostname)
   return (
     <div className="columns">
       <div className="stack aside">
@@ -27,7 +30,7 @@ export function Overview() {
           <h2 id="facts">{t('facts.title')}</h2>
           <dl className="facts">
             <dt>{t('column.endpoint')}</dt>
-            <dd>{instance.Endpoint ? <Copyable text={instance.Endpoint} /> : t('facts.noEndpoint')}</dd>
+            <dd>{instance.Endpoint ? <AddressList addresses={addresses} /> : t('facts.noEndpoint')}</dd>
             <dt>{t('column.version')}</dt>
             <dd>{instance.Version}</dd>
             <dt>{t('column.members')}</dt>
@@ -80,7 +83,6 @@ function Progress({ instance }: { instance: Etcd }) {
 function Health({ id }: { id: string }) {
   const t = useT()
   const health = useHealth(id)
-  const recoverable = useHasAction('RecoverEtcdInstance')
   // After a failed refresh the last answer is out of date.
   const current = health.error ? undefined : health.data
   const conditions = current?.Conditions ?? []
@@ -115,7 +117,6 @@ function Health({ id }: { id: string }) {
           </ul>
         </details>
       )}
-      {recoverable && !current?.DataLost && bad.some((condition) => condition.Type === 'Quorum') && <Recover id={id} />}
     </section>
   )
 }
@@ -131,8 +132,10 @@ function Activity({ activity }: { activity: EtcdActivity }) {
           <Time at={activity.Since} />
         </span>
       </div>
-      <div className="small">{activity.Purpose}</div>
-      {activity.Reason && <div className="small quiet">{t('health.because', { reason: activity.Reason })}</div>}
+      <div className="small">
+        <Prose text={activity.Purpose} />
+      </div>
+      {activity.Reason && <div className="small quiet"><Reason text={t('health.because', { reason: activity.Reason })} /></div>}
     </div>
   )
 }
@@ -153,10 +156,10 @@ function ConditionRow({ condition }: { condition: EtcdCondition }) {
           <Time at={condition.Since} />
         </span>
       </div>
-      {reason && <div className="cause small">{reason}</div>}
+      {reason && <div className="cause small"><Reason text={reason} /></div>}
       {condition.Advice && (
         <div className="small advice">
-          <strong>{t('health.advice')}</strong> {condition.Advice}
+          <strong>{t('health.advice')}</strong> <Prose text={condition.Advice} />
         </div>
       )}
     </li>

@@ -1,32 +1,17 @@
 // Going on without a quorum: the server says what would be lost before anything is typed.
 
-import { useState } from 'react'
 import { useChange, useRead } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
 import { Alert } from '../../ui/Notice'
+import { Prose } from '../../ui/Prose'
 import { Failure, Waiting } from '../../ui/States'
 import { Table } from '../../ui/Table'
-import { Button } from '../../ui/td'
 import { Time } from '../../ui/Time'
 import { reasonLines } from '../health'
 import { useShownInstance } from './context'
 
-export function Recover({ id }: { id: string }) {
-  const t = useT()
-  const [asking, setAsking] = useState(false)
-  return (
-    <div className="recover">
-      <p className="small">{t('recover.hint')}</p>
-      <Button theme="danger" variant="outline" size="small" onClick={() => setAsking(true)}>
-        {t('recover.action')}
-      </Button>
-      {asking && <Dialog id={id} onClose={() => setAsking(false)} />}
-    </div>
-  )
-}
-
-function Dialog({ id, onClose }: { id: string; onClose: () => void }) {
+export function Recover({ id, onClose }: { id: string; onClose: () => void }) {
   const t = useT()
   const { Name: name } = useShownInstance()
   const change = useChange()
@@ -43,6 +28,7 @@ function Dialog({ id, onClose }: { id: string; onClose: () => void }) {
       onClose={onClose}
       onConfirm={() => change('RecoverEtcdInstance', { InstanceId: id })}
     >
+      <p>{t('recover.hint')}</p>
       <Alert theme="warning" message={t('recover.lost')} />
       {report.isPending && <Waiting />}
       {report.error && !report.data && <Failure error={report.error} />}
@@ -52,7 +38,7 @@ function Dialog({ id, onClose }: { id: string; onClose: () => void }) {
           <p>{t('recover.others')}</p>
         </>
       )}
-      {report.data && <p className="pre small">{reasonLines(report.data.Reason)}</p>}
+      {report.data && <p className="pre small"><Prose text={reasonLines(report.data.Reason)} /></p>}
       {survivors.length > 0 && (
         <Table
           rows={survivors}

@@ -1,6 +1,7 @@
 import { seconds } from '../../charts/list'
 import { useT, type Translate } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
+import { Prose } from '../../ui/Prose'
 import { Status } from '../../ui/Status'
 import { Scrolling, Table, useDisclosure } from '../../ui/Table'
 import { Button } from '../../ui/td'
@@ -39,8 +40,8 @@ export function SnapshotTable({ snapshots, actions }: { snapshots: Snapshot[]; a
                     {snapshot.Version && ` · ${snapshot.Version}`}
                   </div>
                 )}
-                {snapshot.FailedMsg && <div className="problem">{snapshot.FailedMsg}</div>}
-                {snapshot.StorageMsg && <div className="problem">{snapshot.StorageMsg}</div>}
+                {snapshot.FailedMsg && <div className="problem"><Prose text={snapshot.FailedMsg} /></div>}
+                {snapshot.StorageMsg && <div className="problem"><Prose text={snapshot.StorageMsg} /></div>}
               </>
             ),
           },
@@ -129,8 +130,8 @@ function Proof({ snapshot }: { snapshot: Snapshot }) {
           {snapshot.ProofMillis !== null && snapshot.ProofMillis !== undefined && ` · ${seconds(snapshot.ProofMillis / 1000)}`}
         </span>
       )}
-      {snapshot.ProofMsg && <div className="problem">{snapshot.ProofMsg}</div>}
-      {snapshot.ProofBlockedMsg && !snapshot.StorageMsg && <div className="problem">{snapshot.ProofBlockedMsg}</div>}
+      {snapshot.ProofMsg && <div className="problem"><Prose text={snapshot.ProofMsg} /></div>}
+      {snapshot.ProofBlockedMsg && !snapshot.StorageMsg && <div className="problem"><Prose text={snapshot.ProofBlockedMsg} /></div>}
     </div>
   )
 }

@@ -9,6 +9,7 @@ import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
+import { Prose } from '../../ui/Prose'
 import { Select } from '../../ui/Select'
 import { Empty, Failure } from '../../ui/States'
 import { Button } from '../../ui/td'
@@ -73,7 +74,7 @@ export function Tester() {
         <Alert
           theme={answer.Allowed ? 'success' : 'warning'}
           role="status"
-          message={`${t(answer.Allowed ? 'test.allowed' : 'test.denied')}: ${answer.Reason}`}
+          message={<Prose text={`${t(answer.Allowed ? 'test.allowed' : 'test.denied')}: ${answer.Reason}`} />}
         />
       )}
       {error !== undefined && <Failure error={error} />}

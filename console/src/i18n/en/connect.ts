@@ -1,0 +1,52 @@
+// The Connect tab: addresses, allowed networks and issued certificates.
+
+export const connect = {
+  'address.title': 'Address',
+  'address.local': 'Only on the server',
+  'address.private': 'Private address',
+  'address.public': 'Public address',
+  'address.inSnippets': 'Address to use',
+  'address.outOfReach':
+    'This address works only on the server. To connect from this machine, open the instance to your network.',
+
+  'networks.title': 'Allowed networks',
+  'networks.none':
+    'This instance has no public address. It gets one when you open it to a network, which can be a private one.',
+  'networks.open': 'Open to a network',
+  'networks.edit': 'Edit networks',
+  'networks.submit': 'Allow these networks',
+  'networks.hint': 'Enter one CIDR block or IP address on each line, such as `10.0.0.0/8` or `203.0.113.7`.',
+  'networks.everyone': 'A /0 network allows connections from every address.',
+  'networks.removed': 'Clients that are no longer allowed will be disconnected immediately.',
+  'networks.restarts': 'Members restart one at a time to update the addresses that they advertise.',
+  'networks.opening': 'The public address is being opened.',
+  'networks.down': 'The public address is not open: {reason}',
+  'networks.close': 'Close public address',
+  'networks.closeHint':
+    'All clients of the public address will be disconnected. If you open it again, it may get a different port.',
+
+  'certificates.title': 'Issued certificates',
+  'certificates.none':
+    'No certificates have been issued. Give each application its own, so that you can revoke it separately.',
+  'certificates.notReady': 'The certificates are still being created. Try again in a moment.',
+  'certificates.issue': 'Issue certificate',
+  'certificates.issued': 'Certificate issued',
+  'certificates.once': 'Download the files before you close this dialog. cetcd does not store the private key.',
+  'certificates.user': 'etcd user',
+  'certificates.userHint':
+    'Leave empty if the client signs in with a password. While authentication is off, every certificate has full access.',
+  'certificates.noUser': 'No user',
+  'certificates.days': 'Validity (days)',
+  'certificates.serial': 'Serial number',
+  'certificates.issuedAt': 'Issued',
+  'certificates.expires': 'Expires',
+  'certificates.revoke': 'Revoke',
+  'certificates.revokeOf': 'Revoke certificate {name}',
+  'certificates.revokeHint':
+    'Members will reject this certificate. This cannot be undone. All client connections to the endpoint are closed once, and other clients reconnect.',
+  'certificate.valid': 'Valid',
+  'certificate.revoking': 'Revoking',
+  'certificate.revoked': 'Revoked',
+  'certificate.expired': 'Expired',
+  'certificate.withdrawn': 'CA replaced',
+}

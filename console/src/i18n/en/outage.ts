@@ -1,0 +1,38 @@
+// The banner's buttons and their dialogs.
+
+export const outage = {
+  'fix.action.recover': 'Force recovery',
+  'fix.action.restore': 'Restore a snapshot',
+  'fix.action.resume': 'Resume repairs',
+  'fix.action.renew': 'Renew instance',
+  'fix.action.password': 'Enter root password',
+  'fix.action.disk': 'Increase disk size',
+  'fix.action.defragment': 'Defragment members',
+  'fix.action.cancel': 'Cancel the task',
+  'fix.action.unprotect': 'Turn off deletion protection',
+  'fix.action.delete': 'Delete instance',
+  'fix.view.overview': 'View health checks',
+  'fix.view.connect': 'View addresses',
+  'fix.view.logs': 'View logs',
+  'fix.view.events': 'View events',
+  'fix.view.tasks': 'View tasks',
+  'fix.view.metrics': 'View metrics',
+  'fix.view.snapshots': 'View snapshots',
+  'fix.view.configuration': 'View configuration',
+  'fix.hint.resume':
+    'cetcd will repair and change this instance again. Make sure that any manual work on its members is finished.',
+  'fix.hint.defragment':
+    'Members are defragmented one at a time. A member does not serve requests while it is being defragmented.',
+  'fix.hint.cancel':
+    'The failing change will be cancelled, and the instance will return to its previous configuration.',
+  'fix.hint.password': 'Enter the password that the cluster accepts now. cetcd needs it to manage the cluster.',
+  'fix.hint.disk':
+    'The database quota is half the disk size, up to 8 GiB. Members restart one at a time to apply a new quota.',
+  'fix.hint.restore': "The snapshot replaces the instance's data. Writes made after the snapshot are lost.",
+  'fix.months': 'Months to renew',
+  'fix.password': 'Password of the etcd user root',
+  'fix.diskNow': 'The disk size is {size} GB, and the database quota is {quota}.',
+  'fix.restoreTitle': 'Restore {name} from a snapshot?',
+  'fix.skipBackup': 'The current data will not be backed up first, because no member can serve it.',
+  'fix.noSnapshot': 'No good snapshot was found.',
+}

@@ -1,0 +1,67 @@
+// Downloads of the files that a TLS client needs.
+
+import { useState } from 'react'
+import { call } from '../../api/client'
+import { FILES } from '../../api/snippets'
+import type { EtcdCredential } from '../../api/types'
+import { useT } from '../../i18n'
+import { download } from '../../ui/Copy'
+import { Alert } from '../../ui/Notice'
+import { Failure } from '../../ui/States'
+import { Button } from '../../ui/td'
+
+type Part = keyof EtcdCredential
+
+const NAMES: Record<Part, string> = { CACert: FILES.ca, Cert: FILES.cert, Key: FILES.key }
+const PARTS: Part[] = ['CACert', 'Cert', 'Key']
+
+/**
+ * The credentials of the etcd user root. They are fetched only for a download, because the server takes a fetch as a sign
+ * that clients have the current certificate, and clears its expiry warning.
+ */
+export function Credentials({ id }: { id: string }) {
+  const t = useT()
+  const [error, setError] = useState<unknown>()
+  const [isMissing, setMissing] = useState(false)
+  const save = async (part: Part) => {
+    setError(undefined)
+    try {
+      const { Credentials } = await call('DescribeEtcdCredentials', { InstanceId: id, Temporary: part !== 'Cert' })
+      const text = Credentials?.[0]?.[part]
+      setMissing(!text)
+      if (text) download(NAMES[part], text)
+    } catch (failure) {
+      setError(failure)
+    }
+  }
+  return (
+    <>
+      <p className="quiet">{t('access.hint')}</p>
+      <Files save={(part) => void save(part)} notes={{ CACert: t('access.ca'), Cert: t('access.cert'), Key: t('access.key') }} />
+      {isMissing && <Alert theme="info" role="status" message={t('certificates.notReady')} />}
+      {error !== undefined && <Failure error={error} />}
+      <p className="quiet small">{t('access.secret')}</p>
+    </>
+  )
+}
+
+/** The files of a certificate that was just issued. */
+export function IssuedFiles({ credential }: { credential: EtcdCredential }) {
+  return <Files save={(part) => download(NAMES[part], credential[part] ?? '')} />
+}
+
+function Files({ save, notes }: { save: (part: Part) => void; notes?: Record<Part, string> }) {
+  const t = useT()
+  return (
+    <ul className="files">
+      {PARTS.map((part) => (
+        <li key={part}>
+          <Button variant="outline" size="small" onClick={() => save(part)}>
+            {t('access.download', { name: NAMES[part] })}
+          </Button>
+          {notes && <span className="quiet small">{notes[part]}</span>}
+        </li>
+      ))}
+    </ul>
+  )
+}

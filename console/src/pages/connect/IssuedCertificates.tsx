@@ -1,0 +1,132 @@
+// Client certificates for applications: the list, issuing and revocation.
+
+import { useState } from 'react'
+import { CALM, useChange, useConfiguration, useRead } from '../../api/queries'
+import type { EtcdCertificate, EtcdCredential } from '../../api/types'
+import { useT } from '../../i18n'
+import { Confirm } from '../../ui/Confirm'
+import { Dialog } from '../../ui/Dialog'
+import { Field } from '../../ui/Field'
+import { FormDialog } from '../../ui/FormDialog'
+import { Input } from '../../ui/Input'
+import { Alert } from '../../ui/Notice'
+import { Failure, Waiting } from '../../ui/States'
+import { Status } from '../../ui/Status'
+import { Scrolling, Table } from '../../ui/Table'
+import { Button, RowButton } from '../../ui/td'
+import { Time } from '../../ui/Time'
+import { given, numberOf, useForm } from '../../ui/useForm'
+import { IssuedFiles } from './Credentials'
+
+export function IssuedCertificates({ id }: { id: string }) {
+  const t = useT()
+  const issued = useRead('DescribeEtcdCertificates', { InstanceId: id }, { interval: CALM })
+  const isUnused = useConfiguration(id).data?.SecuritySettings?.ClientCertAuth === false
+  const [issuing, setIssuing] = useState(false)
+  const [credential, setCredential] = useState<EtcdCredential>()
+  const [revoking, setRevoking] = useState<EtcdCertificate>()
+  if (isUnused) return null
+  const certificates = issued.data?.Certificates ?? []
+  return (
+    <section className="card stack" aria-labelledby="issued">
+      <div className="inline">
+        <h2 id="issued">{t('certificates.title')}</h2>
+        <Button className="heading-action" variant="outline" size="small" onClick={() => setIssuing(true)}>
+          {t('certificates.issue')}
+        </Button>
+      </div>
+      {issued.isPending && <Waiting />}
+      {issued.error && <Failure error={issued.error} retry={() => void issued.refetch()} />}
+      {issued.data && certificates.length === 0 && <p className="quiet">{t('certificates.none')}</p>}
+      {certificates.length > 0 && <CertificateTable certificates={certificates} onRevoke={setRevoking} />}
+      {issuing && <Issue id={id} onIssued={setCredential} onClose={() => setIssuing(false)} />}
+      {credential && (
+        <Dialog title={t('certificates.issued')} onClose={() => setCredential(undefined)}>
+          <div className="stack">
+            <Alert theme="warning" message={t('certificates.once')} />
+            <IssuedFiles credential={credential} />
+          </div>
+        </Dialog>
+      )}
+      {revoking && <Revoke id={id} certificate={revoking} onClose={() => setRevoking(undefined)} />}
+    </section>
+  )
+}
+
+/** A short name for a certificate: its etcd user, or the start of its serial number. */
+function nameOf({ CommonName, SerialNumber }: EtcdCertificate): string {
+  return CommonName.trim() || SerialNumber.slice(0, 8)
+}
+
+interface TableProps {
+  certificates: EtcdCertificate[]
+  onRevoke: (certificate: EtcdCertificate) => void
+}
+
+function CertificateTable({ certificates, onRevoke }: TableProps) {
+  const t = useT()
+  return (
+    <Scrolling label={t('certificates.title')}>
+      <Table
+        rows={certificates}
+        id={(row) => row.SerialNumber}
+        columns={[
+          { title: t('certificates.user'), cell: (row) => row.CommonName || <span className="quiet">{t('certificates.noUser')}</span> },
+          { title: t('certificates.serial'), className: 'mono wrap', cell: (row) => row.SerialNumber },
+          { title: t('column.state'), cell: (row) => <Status of="certificate" value={row.State} /> },
+          { title: t('certificates.issuedAt'), cell: (row) => <Time at={row.IssuedAt} /> },
+          { title: t('certificates.expires'), cell: (row) => <Time at={row.ExpiresAt} /> },
+        ]}
+        actions={(row) =>
+          row.State === 'valid' && (
+            <RowButton danger aria-label={t('certificates.revokeOf', { name: nameOf(row) })} onClick={() => onRevoke(row)}>
+              {t('certificates.revoke')}
+            </RowButton>
+          )
+        }
+      />
+    </Scrolling>
+  )
+}
+
+interface DialogProps {
+  id: string
+  onClose: () => void
+}
+
+function Issue({ id, onIssued, onClose }: DialogProps & { onIssued: (credential: EtcdCredential) => void }) {
+  const t = useT()
+  const [user, setUser] = useState('')
+  const [days, setDays] = useState('365')
+  const request = { InstanceId: id, Days: numberOf(days), ...given({ CommonName: user.trim() }) }
+  const form = useForm('IssueEtcdCertificate', request, (answer) => onIssued(answer['Credential'] as EtcdCredential))
+  return (
+    <FormDialog title={t('certificates.issue')} form={form} submit={t('certificates.issue')} onClose={onClose}>
+      <Field label={t('certificates.user')} hint={t('certificates.userHint')} problem={form.problem('CommonName')}>
+        {(control) => <Input {...control} value={user} onChange={setUser} autoComplete="off" autoFocus />}
+      </Field>
+      <Field label={t('certificates.days')} problem={form.problem('Days')} required>
+        {(control) => <Input {...control} value={days} onChange={setDays} inputMode="numeric" />}
+      </Field>
+    </FormDialog>
+  )
+}
+
+function Revoke({ id, certificate, onClose }: DialogProps & { certificate: EtcdCertificate }) {
+  const t = useT()
+  const change = useChange()
+  const name = nameOf(certificate)
+  return (
+    <Confirm
+      title={t('certificates.revokeOf', { name })}
+      name={name}
+      action={t('certificates.revoke')}
+      danger
+      onClose={onClose}
+      onConfirm={() => change('RevokeEtcdCertificate', { InstanceId: id, SerialNumber: certificate.SerialNumber })}
+    >
+      <p className="mono wrap">{certificate.SerialNumber}</p>
+      <Alert theme="warning" message={t('certificates.revokeHint')} />
+    </Confirm>
+  )
+}

@@ -1,0 +1,53 @@
+// The worst problem of an instance, above all its tabs: the cause, and a button for the step that the server suggests.
+
+import { Link } from '@tanstack/react-router'
+import { useState } from 'react'
+import type { EtcdHealthSummary } from '../../api/types'
+import { useT } from '../../i18n'
+import { Button } from '../../ui/td'
+import { Trouble } from '../Trouble'
+import { FixDialog } from './dialogs'
+import { fixFor, type Change } from './fix'
+
+const VIEWS = {
+  overview: '/instances/$id',
+  connect: '/instances/$id/connect',
+  logs: '/instances/$id/logs',
+  events: '/instances/$id/events',
+  tasks: '/instances/$id/tasks',
+  metrics: '/instances/$id/metrics',
+  snapshots: '/instances/$id/snapshots',
+  configuration: '/instances/$id/configuration',
+} as const
+
+const DESTRUCTIVE: Change['kind'][] = ['recover', 'restore', 'delete']
+
+export function Banner({ summary }: { summary: EtcdHealthSummary }) {
+  const t = useT()
+  const fix = fixFor(summary.NextCommand)
+  return (
+    <Trouble summary={summary}>
+      {fix?.kind === 'view' && (
+        <Link to={VIEWS[fix.view]} params={{ id: summary.InstanceId }} activeOptions={{ exact: true, includeSearch: false }} className="button-link">
+          {t(`fix.view.${fix.view}`)}
+        </Link>
+      )}
+      {/* The key closes an open dialog when the server stops suggesting its step. */}
+      {fix && fix.kind !== 'view' && <ChangeButton key={summary.NextCommand} change={fix} />}
+    </Trouble>
+  )
+}
+
+function ChangeButton({ change }: { change: Change }) {
+  const t = useT()
+  const [asking, setAsking] = useState(false)
+  const isDestructive = DESTRUCTIVE.includes(change.kind)
+  return (
+    <>
+      <Button theme={isDestructive ? 'danger' : 'primary'} variant={isDestructive ? 'outline' : 'base'} onClick={() => setAsking(true)}>
+        {t(`fix.action.${change.kind}`)}
+      </Button>
+      {asking && <FixDialog change={change} onClose={() => setAsking(false)} />}
+    </>
+  )
+}

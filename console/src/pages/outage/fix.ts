@@ -1,0 +1,59 @@
+// Maps the command that the server suggests to what the console can do about it. See docs/design/next-steps.md.
+
+import type { Snapshot } from '../snapshots/backups'
+
+export type View = 'overview' | 'connect' | 'logs' | 'events' | 'tasks' | 'metrics' | 'snapshots' | 'configuration'
+
+/** A change that the console confirms in a dialog. */
+export type Change =
+  | { kind: 'recover' | 'resume' | 'renew' | 'password' | 'disk' | 'defragment' | 'unprotect' | 'delete' }
+  | { kind: 'cancel'; task: string }
+  | { kind: 'restore'; snapshot: string | undefined; skipBackup: boolean }
+
+export type Fix = Change | { kind: 'view'; view: View }
+
+const view = (view: View) => (): Fix => ({ kind: 'view', view })
+
+/** Each pattern matches a whole command, so a command with options that the console does not know gets no button. */
+const FIXES: [RegExp, (match: RegExpExecArray) => Fix][] = [
+  [/^cetcd recover \S+$/, () => ({ kind: 'recover' })],
+  [/^cetcd resume \S+$/, () => ({ kind: 'resume' })],
+  [/^cetcd renew \S+ --months \S+$/, () => ({ kind: 'renew' })],
+  [/^cetcd auth password \S+$/, () => ({ kind: 'password' })],
+  [/^cetcd settings \S+ --disk-size \S+$/, () => ({ kind: 'disk' })],
+  [/^cetcd defrag \S+$/, () => ({ kind: 'defragment' })],
+  [/^cetcd protect \S+ --off$/, () => ({ kind: 'unprotect' })],
+  [/^cetcd delete \S+$/, () => ({ kind: 'delete' })],
+  [/^cetcd cancel (\S+)$/, ([, task = '']) => ({ kind: 'cancel', task })],
+  [
+    /^cetcd snapshot restore \S+ (\S+) --replace( --skip-backup)?$/,
+    ([, name, skip]) => ({ kind: 'restore', snapshot: name === '--latest' ? undefined : name, skipBackup: skip !== undefined }),
+  ],
+  [/^cetcd status \S+$/, view('overview')],
+  // Suggested when the public address is down.
+  [/^cetcd get \S+$/, view('connect')],
+  [/^cetcd logs \S+$/, view('logs')],
+  [/^cetcd events \S+$/, view('events')],
+  [/^cetcd tasks \S+$/, view('tasks')],
+  [/^cetcd top \S+$/, view('metrics')],
+  [/^cetcd snapshot list \S+$/, view('snapshots')],
+  [/^cetcd (upgrade \S+|prometheus list)$/, view('configuration')],
+]
+
+/** Returns `undefined` for a command that only works in a terminal, such as `cetcd doctor`. */
+export function fixFor(command: string): Fix | undefined {
+  for (const [pattern, fix] of FIXES) {
+    const match = pattern.exec(command)
+    if (match) return fix(match)
+  }
+  return undefined
+}
+
+/**
+ * The good snapshots in the order in which `cetcd snapshot restore --latest` tries them. `snapshots` are sorted newest
+ * first. The backups of replaced data come last, because restoring one would undo an earlier restore.
+ */
+export function restorable(snapshots: Snapshot[]): Snapshot[] {
+  const rank = ({ Origin }: Snapshot) => Number(Origin === 'before_restore')
+  return snapshots.filter(({ State, ProofState }) => State === 'done' && ProofState !== 'failed').sort((a, b) => rank(a) - rank(b))
+}

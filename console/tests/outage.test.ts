@@ -1,0 +1,42 @@
+import { readFileSync } from 'node:fs'
+import { expect, test } from 'vitest'
+import { isPauseReason } from '../src/pages/health'
+import { fixFor, restorable } from '../src/pages/outage/fix'
+
+const source = (path: string) => readFileSync(new URL(`../../crates/core/src/${path}`, import.meta.url), 'utf8')
+const withoutButton = (commands: string[]) => [...new Set(commands.filter((command) => !fixFor(command)))].sort()
+
+test('every next step of the server has a button', () => {
+  const commands = [...source('next_step.rs').matchAll(/format!\(\s*"(cetcd [^"]+)"/g)].map(([, command]) => command!)
+  expect(commands.length).toBeGreaterThan(10)
+  expect(withoutButton(commands)).toEqual([])
+})
+
+test('every condition has a button, unless its command needs a terminal', () => {
+  const commands = [...source('condition/kind.rs').matchAll(/next: "([^"]+)"/g)].map(([, command]) => command!)
+  expect(withoutButton(commands)).toEqual(['cetcd ctl ID -- member list', 'cetcd doctor'])
+})
+
+test("the server's reason for a pause is recognized in both languages", () => {
+  const [, english = '', chinese = ''] = /\bPaused \{.*?\}\s*"(.+?)"\s*\/ "(.+?)"/.exec(source('reason/facts.rs')) ?? []
+  expect([english, chinese, 'member 2 has exited'].map(isPauseReason)).toEqual([true, true, false])
+})
+
+test('a restore keeps the suggested snapshot and skips the backup only if told to', () => {
+  const restore = (words: string) => fixFor(`cetcd snapshot restore etcd-abcd1234 ${words}`)
+  expect(restore('--latest --replace')).toEqual({ kind: 'restore', snapshot: undefined, skipBackup: false })
+  expect(restore('monday --replace --skip-backup')).toEqual({ kind: 'restore', snapshot: 'monday', skipBackup: true })
+  expect(restore('monday --replace --unknown-option')).toBeUndefined()
+})
+
+test('the newest good snapshot is offered first, and replaced data last', () => {
+  const snapshots = [
+    ['running', 'running', 'none', 'policy'],
+    ['replaced', 'done', 'passed', 'before_restore'],
+    ['missing', 'missing', 'passed', 'policy'],
+    ['damaged', 'done', 'failed', 'policy'],
+    ['untested', 'done', 'none', 'manual'],
+    ['tested', 'done', 'passed', 'policy'],
+  ].map(([Name = '', State, ProofState, Origin]) => ({ Name, State, ProofState, Origin }))
+  expect(restorable(snapshots).map(({ Name }) => Name)).toEqual(['untested', 'tested', 'replaced'])
+})
