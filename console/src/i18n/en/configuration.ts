@@ -91,7 +91,7 @@ export const configuration = {
   'transport.title': 'TLS for clients',
   'auth.enable': 'Authentication',
   'auth.hint':
-    "Turns etcd's built-in authentication on or off. The client certificate on the Access tab authenticates as root.",
+    "Turns etcd's built-in authentication on or off. The client certificate on the Connect tab authenticates as root.",
   'auth.offWarning': 'Every client that can connect will be able to read and write all keys.',
   'auth.password': 'Password',
   'auth.passwordHint': "The password of etcd's root user. Leave empty to keep the current password, if one is set.",

@@ -87,7 +87,7 @@ export const configuration: Record<keyof typeof en, string> = {
   'transport.server': '已开启，不要求客户端证书',
   'transport.title': '客户端 TLS',
   'auth.enable': '身份认证',
-  'auth.hint': '开启或关闭 etcd 内置的身份认证。“访问凭证”页中的客户端证书对应 root 用户。',
+  'auth.hint': '开启或关闭 etcd 内置的身份认证。“连接”页中的客户端证书对应 root 用户。',
   'auth.offWarning': '关闭后，所有能连接的客户端都可以读写全部键。',
   'auth.password': '密码',
   'auth.passwordHint': 'etcd 的 root 用户密码。若已设置过密码，留空则保持不变。',

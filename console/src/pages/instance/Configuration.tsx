@@ -14,6 +14,7 @@ import { SettingGroup } from '../configuration/Setting'
 import { AutoUpgrade, CertificateNames, Disk, LeaseCheckpoints, Limits, MaintenanceWindow, Raft } from '../configuration/Settings'
 import { Watching } from '../configuration/Watching'
 import { useShownInstance } from './context'
+import { DangerZone } from './DangerZone'
 
 export function Configuration() {
   const t = useT()
@@ -57,6 +58,7 @@ export function Configuration() {
         <Protection {...state} />
         <Charge {...state} />
       </SettingGroup>
+      <DangerZone />
     </div>
   )
 }
