@@ -59,9 +59,10 @@ fn product(name: &str) -> Result<Product, String> {
 fn actions(service: Product, format: Format) -> Result<()> {
     let kind = |changes: bool| if changes { "change" } else { "read" };
     let source = |extension: bool| if extension { "extension" } else { "published" };
+    let unwrapped = |text: &str| text.split_whitespace().collect::<Vec<_>>().join(" ");
     let all: Vec<_> = cetcd_api::actions().iter().filter(|info| info.product == service).collect();
     let rows =
-        all.iter().map(|a| [a.name, kind(a.changes), source(a.extension), a.doc].map(str::to_owned).to_vec()).collect();
+        all.iter().map(|a| [a.name, kind(a.changes), source(a.extension), a.doc].map(unwrapped).to_vec()).collect();
     let data: Vec<Value> = all
         .iter()
         .map(|a| json!({ "Name": a.name, "Changes": a.changes, "Extension": a.extension, "Description": a.doc }))

@@ -6,6 +6,7 @@ use std::io::IsTerminal;
 
 use anyhow::{Context, Result, bail};
 use cetcd_api::actions::{DisableEtcdAuthRequest, ModifyEtcdAttributeRequest};
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 use console::Term;
 use secrecy::{ExposeSecret, SecretString};
@@ -91,7 +92,8 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
     if enables {
         inform!(
             "Clients of etcd's JSON gateway, such as Patroni, now need a certificate without a user name. Issue one \
-             with `cetcd credentials issue {id}`."
+             with `cetcd credentials issue {}`.",
+            quote(id)
         );
     }
     Ok(())

@@ -12,6 +12,7 @@ use cetcd_api::{
     structures::{Etcd, EtcdTaskInfo},
 };
 use cetcd_client::Reply;
+use cetcd_core::shell::quote;
 use cetcd_core::{EtcdVersion, upgrade::check};
 use indicatif::ProgressBar;
 use serde_json::json;
@@ -177,8 +178,9 @@ pub fn wait_with_bar(
             let why = if trouble.is_empty() { String::new() } else { format!(". Current step: {trouble}") };
             bail!(
                 "timed out after {} s waiting for the change to {id}{why}. The change continues; follow it with \
-                 `cetcd tasks {id}`",
-                wait.timeout
+                 `cetcd tasks {}`",
+                wait.timeout,
+                quote(id)
             );
         }
         poll(bar)?;
@@ -200,8 +202,9 @@ fn outcome(client: &Client, id: &str, ended: &[Reply<EtcdTaskInfo>], took: Durat
     if let Some(failed) = ended.iter().find(|task| task.life_state == "failed") {
         let (kind, why) = (titles::of_task(failed), trouble(client, failed)?);
         bail!(
-            "{id}: task \"{kind}\" failed after {:.1} s. {why}\nSee `cetcd events {id}` for details",
-            took.as_secs_f64()
+            "{id}: task \"{kind}\" failed after {:.1} s. {why}\nSee `cetcd events {}` for details",
+            took.as_secs_f64(),
+            quote(id)
         );
     }
     let instance = client.names().get(id).map_or(id, String::as_str).to_owned();

@@ -8,6 +8,7 @@ use std::{
 
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use cetcd_api::actions::GetCallerIdentityRequest;
+use cetcd_core::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::state::CREDENTIALS_FILE;
 use serde::{Deserialize, Serialize};
@@ -158,14 +159,16 @@ pub fn run(global: &Global, command: Contexts) -> Result<()> {
         Contexts::Add { name } => {
             ensure!(
                 !saved.contexts.contains_key(&name),
-                "context {name} already exists. Remove it first with `cetcd context delete {name}`"
+                "context {name} already exists. Remove it first with `cetcd context delete {}`",
+                quote(&name)
             );
             let mut context = Context::unnamed(global)?;
             context.ca_file = context.ca_file.map(std::path::absolute).transpose()?;
             Client::of(&context, global)?.call(&GetCallerIdentityRequest {})?;
             inform!(
-                "Added context {name} for {}. Make it the default with `cetcd context use {name}`.",
-                context.endpoint
+                "Added context {name} for {}. Make it the default with `cetcd context use {}`.",
+                context.endpoint,
+                quote(&name)
             );
             saved.contexts.insert(name, context);
         }

@@ -11,6 +11,7 @@ use cetcd_api::{
     structures::{EtcdCertificate, EtcdCredential},
 };
 use cetcd_client::Reply;
+use cetcd_core::shell::quote;
 use cetcd_host::files::{private_dir, write_private};
 
 use super::{
@@ -105,6 +106,12 @@ impl ClientFiles {
         }
         flags
     }
+
+    /// The etcdctl command with these flags, quoted for a shell.
+    fn etcdctl_command(&self) -> String {
+        let flags: Vec<_> = self.etcdctl_flags().iter().map(|flag| quote(flag)).collect();
+        format!("etcdctl {}", flags.join(" "))
+    }
 }
 
 /// Prints the credentials, or writes them and prints the line to paste.
@@ -130,7 +137,7 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
     {
         inform!("The client certificate expires at {:.0}. Run this command again before then.", info.not_after);
     }
-    say!("etcdctl {}", files.etcdctl_flags().join(" "))?;
+    say!("{}", files.etcdctl_command())?;
     Ok(())
 }
 
@@ -159,7 +166,7 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
     match place {
         Some((endpoint, dir)) => {
             let files = ClientFiles { endpoint, files: Some(put(credential, &dir)?) };
-            say!("etcdctl {}", files.etcdctl_flags().join(" "))
+            say!("{}", files.etcdctl_command())
         }
         None if format == Format::Table => print_texts(credential),
         None => print_data(format, answer.json()),
@@ -173,8 +180,9 @@ fn revoke(client: &Client, id: &str, serial: &str, format: Format) -> Result<()>
     }
     if answer.state != "revoked" {
         return say!(
-            "Some members of {id} still accept the certificate. Run `cetcd credentials list {id}` to see when \
-             {serial} is revoked."
+            "Some members of {id} still accept the certificate. Run `cetcd credentials list {}` to see when \
+             {serial} is revoked.",
+            quote(id)
         );
     }
     say!("{serial} is revoked. Existing connections will be closed by {}.", cell!(answer.connections_end_by))?;
@@ -219,7 +227,7 @@ pub fn write(client: &Client, id: &str, dir: &Path, temporary: bool) -> Result<C
 fn endpoint(client: &Client, id: &str) -> Result<String> {
     let endpoint = client.instance(id)?.endpoint.clone().unwrap_or_default();
     if endpoint.is_empty() {
-        bail!("{id} has no endpoint yet. Check its status with `cetcd get {id}`");
+        bail!("{id} has no endpoint yet. Check its status with `cetcd get {}`", quote(id));
     }
     Ok(endpoint)
 }

@@ -116,7 +116,7 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
         let fields =
             pick!(instance; instance_id, name, description, status, version, vpc_id, endpoint, deletion_protection);
         for (name, value) in fields {
-            say!("{name:20}{}", text(&value))?;
+            say!("{name:20}{}", super::output::one_line(&text(&value)))?;
         }
         if internet.enabled {
             let networks = internet.allowed_networks.as_deref().unwrap_or_default().join(", ");

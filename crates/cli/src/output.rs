@@ -1,5 +1,7 @@
 //! Printing: a table to read, JSON or YAML to parse.
 
+mod yaml;
+
 use std::{
     fmt,
     io::{self, IsTerminal, Write},
@@ -15,6 +17,7 @@ use cetcd_api::{
     },
 };
 use cetcd_client::Reply;
+use cetcd_core::shell::steers_terminal;
 use clap::ValueEnum;
 use comfy_table::{ContentArrangement, Table, presets::NOTHING};
 use serde_json::Value;
@@ -55,11 +58,11 @@ pub fn finish(format: Format) -> Result<()> {
     }
 }
 
-/// Prints data on stdout as it is, without a line's end of its own.
+/// Prints data on stdout, without adding a newline. Control characters other than line ends and tabs are escaped.
 pub fn write(text: fmt::Arguments<'_>) -> Result<()> {
     *outcome() = Outcome::Printed;
     let mut stdout = io::stdout().lock();
-    match stdout.write_fmt(text).and_then(|()| stdout.flush()) {
+    match stdout.write_all(printable(&text.to_string()).as_bytes()).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(NoReader.into()),
         written => Ok(written?),
     }
@@ -67,7 +70,31 @@ pub fn write(text: fmt::Arguments<'_>) -> Result<()> {
 
 /// Says on stderr how far it is. A closed stderr is no error: progress is not the result.
 pub fn note(text: fmt::Arguments<'_>) {
-    let _ = writeln!(io::stderr().lock(), "{text}");
+    let _ = writeln!(io::stderr().lock(), "{}", printable(&text.to_string()));
+}
+
+/// Replaces characters with escapes such as `\n` and `\u001b`. These keep their meaning inside a JSON or YAML string.
+fn escape_if(text: &str, needs_escape: impl Fn(char) -> bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
+    for c in text.chars() {
+        match c {
+            _ if !needs_escape(c) => escaped.push(c),
+            '\n' | '\r' | '\t' => escaped.extend(c.escape_default()),
+            _ => escaped.extend(["\\u", &format!("{:04x}", u32::from(c))]),
+        }
+    }
+    escaped
+}
+
+/// Escapes all that could steer a terminal, except line ends and tabs.
+fn printable(text: &str) -> String {
+    let escape = |part| escape_if(part, |c| steers_terminal(c) && !matches!(c, '\n' | '\t'));
+    text.split("\r\n").map(escape).collect::<Vec<_>>().join("\r\n")
+}
+
+/// Escapes a value for a table cell or a labelled line, where a line end or a tab would imitate other rows or columns.
+pub fn one_line(text: &str) -> String {
+    escape_if(text, steers_terminal)
 }
 
 /// Prints a line of data; answers what [`write()`] does. What is there to be read goes to stdout through this alone:
@@ -149,7 +176,7 @@ pub fn print_all<T, const N: usize>(
 /// Prints `data` for programs.
 pub fn print_data(format: Format, data: &Value) -> Result<()> {
     match format {
-        Format::Yaml => write(format_args!("{}", serde_yaml::to_string(data)?)),
+        Format::Yaml => write(format_args!("{}", yaml::to_string(data))),
         Format::Name => names(data).iter().try_for_each(|name| say!("{name}")),
         Format::Table | Format::Json => say!("{}", serde_json::to_string_pretty(data)?),
     }
@@ -162,7 +189,7 @@ fn table(headings: &[&str], rows: Vec<Vec<String>>) -> String {
     if std::io::stdout().is_terminal() {
         table.set_content_arrangement(ContentArrangement::Dynamic);
     }
-    table.add_rows(rows);
+    table.add_rows(rows.iter().map(|row| row.iter().map(|cell| one_line(cell))));
     for column in table.column_iter_mut() {
         column.set_padding((0, 2));
     }
@@ -204,7 +231,7 @@ pub fn items(value: &Value) -> &[Value] {
 /// Prints one of many that come over time: a line of JSON, a document of YAML, or `line` for people.
 pub fn print_streamed(format: Format, data: &Value, line: &str) -> Result<()> {
     match format {
-        Format::Table => say!("{line}"),
+        Format::Table => say!("{}", one_line(line)),
         Format::Json => say!("{data}"),
         Format::Yaml => say!("---").and_then(|()| print_data(format, data)),
         Format::Name => print_data(format, data),
@@ -248,6 +275,21 @@ fn names(data: &Value) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn table_cells_cannot_steer_the_terminal_or_add_rows() {
+        let table = table(&["a"], vec![vec!["\u{1b}[2J\n\t\u{202e}订单".to_owned()]]);
+        assert_eq!(table.lines().collect::<Vec<_>>(), ["A", r"\u001b[2J\n\t\u202e订单"]);
+    }
+
+    #[test]
+    fn escaping_keeps_line_ends_and_the_meaning_of_json() {
+        assert_eq!(printable("a\r\nb\n\tc\rd\u{7}"), "a\r\nb\n\tc\\rd\\u0007");
+        let value = Value::from("\\\u{7f}\u{9b}\u{202e}");
+        let printed = printable(&value.to_string());
+        assert!(printed.is_ascii());
+        assert_eq!(serde_json::from_str::<Value>(&printed).unwrap(), value);
+    }
 
     #[test]
     fn sizes_use_binary_units_with_a_space() {

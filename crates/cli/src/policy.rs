@@ -8,6 +8,7 @@ use cetcd_api::{
     },
     structures::{EtcdBackupPolicy, EtcdBackupSettings},
 };
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 
 use super::{
@@ -112,7 +113,7 @@ fn present(client: &Client, settings: &Settings) -> Result<EtcdBackupPolicy> {
             "{} has no policy {}. List its policies with `cetcd policy list {}`",
             settings.id,
             settings.name,
-            settings.id
+            quote(&settings.id)
         )
     };
     Ok(policy.clone())

@@ -8,6 +8,7 @@ use cetcd_api::{
     },
     structures::EtcdSurvivor,
 };
+use cetcd_core::shell::quote;
 
 use super::{
     Global,
@@ -50,7 +51,7 @@ pub fn recover(client: &Client, recover: &Recover, global: &Global) -> Result<()
         inform!("\n{}", consequences(kept));
     }
     if !global.yes || global.dry_run {
-        inform!("Nothing was changed. To recover, run `cetcd recover {} --yes`.", recover.id);
+        inform!("Nothing was changed. To recover, run `cetcd recover {} --yes`.", quote(&recover.id));
         return Ok(());
     }
     change(client, &recover.id, &request(None), &recover.wait)

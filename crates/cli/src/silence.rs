@@ -6,6 +6,7 @@ use cetcd_api::{
     structures::EtcdSilence,
 };
 use cetcd_client::{Document, Reply};
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 use jiff::SignedDuration;
 
@@ -60,7 +61,7 @@ pub fn run(client: &Client, command: &Silence, format: Format) -> Result<()> {
             // The field's type cannot represent a negative duration, which the service refuses with the accepted range.
             request.set(|f| f.seconds, time.as_secs());
             client.call(&request)?;
-            inform!("Silenced {id} for {time:#}. To end the silence early, run `cetcd silence end {id}`.");
+            inform!("Silenced {id} for {time:#}. To end the silence early, run `cetcd silence end {}`.", quote(id));
         }
         Silence::List { id } => {
             let found = listed(id)?;

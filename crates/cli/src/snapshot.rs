@@ -11,6 +11,7 @@ use cetcd_api::{
     structures::EtcdBackup,
 };
 use cetcd_client::Reply;
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 use indicatif::ProgressBar;
 
@@ -148,7 +149,7 @@ fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
         DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
     match client.call(&request)?.items(|f| f.backups).into_iter().next() {
         Some(found) => Ok(found),
-        None => bail!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {id}`"),
+        None => bail!("{id} has no snapshot {name}. List its snapshots with `cetcd snapshot list {}`", quote(id)),
     }
 }
 
@@ -194,7 +195,11 @@ fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
             _ => {}
         }
         if began.elapsed() > Duration::from_secs(create.timeout) {
-            bail!("{name} is still {state} after {} s. Follow it with `cetcd snapshot list {id}`", create.timeout);
+            bail!(
+                "{name} is still {state} after {} s. Follow it with `cetcd snapshot list {}`",
+                create.timeout,
+                quote(id)
+            );
         }
         std::thread::park_timeout(POLL_EVERY);
     }

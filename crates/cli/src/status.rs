@@ -14,6 +14,7 @@ use cetcd_api::{
     structures::{EtcdActivity, EtcdBackup, EtcdCondition, EtcdHealthSummary, EtcdTaskInfo},
 };
 use cetcd_client::Reply;
+use cetcd_core::shell::quote;
 use clap::ValueEnum;
 use serde_json::{Value, json};
 
@@ -181,7 +182,7 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
                 "{} did not reach the requested state within {} s: {missing}. See `cetcd status {}` for details",
                 wait.id,
                 wait.timeout,
-                wait.id
+                quote(&wait.id)
             );
         }
         std::thread::park_timeout(POLL_EVERY);

@@ -7,6 +7,7 @@ mod rotate;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Result, ensure};
+use cetcd_core::shell::quote;
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_store::{
     Store, migrate,
@@ -98,7 +99,7 @@ async fn backup(dir: &Path, file: &Path, with_key: bool) -> Result<()> {
         say!("{}", key.display())?;
         inform!("The key decrypts those secrets. Keep it apart from the copy.");
     }
-    inform!("To restore it: cetcd --data-dir DIR store restore {}", file.display());
+    inform!("To restore it: cetcd --data-dir DIR store restore {}", quote(&file.to_string_lossy()));
     Ok(())
 }
 

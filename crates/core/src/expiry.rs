@@ -81,18 +81,9 @@ impl ClientCertificate {
             Origin::Downloaded => Fact::DownloadedCertificateExpires { serial, until, instance },
             Origin::Requested { user: None, .. } => Fact::UnnamedCertificateExpires { serial, until, instance },
             Origin::Requested { user: Some(user), .. } => {
-                Fact::UserCertificateExpires { user: shell_word(user), serial, until, instance }
+                Fact::UserCertificateExpires { user: crate::shell::quote(user), serial, until, instance }
             }
         }
-    }
-}
-
-/// Quotes a name if a shell would otherwise split or expand it.
-fn shell_word(name: &str) -> String {
-    if name.chars().all(|c| c.is_alphanumeric() || "-_.:@/".contains(c)) {
-        name.to_owned()
-    } else {
-        format!("'{}'", name.replace('\'', r"'\''"))
     }
 }
 

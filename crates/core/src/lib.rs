@@ -43,6 +43,7 @@ pub mod quarantine;
 pub mod quorum;
 pub mod reason;
 pub mod recovery;
+pub mod shell;
 pub mod slots;
 pub mod starts;
 pub mod status;

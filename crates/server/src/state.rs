@@ -266,7 +266,7 @@ pub async fn open_unguarded(dir: &Path) -> Result<State> {
 
 /// What to do about it, behind what is wrong.
 fn with_way_out(error: Error, dir: &Path) -> anyhow::Error {
-    let recover = format!("`cetcd --data-dir {} store recover`", dir.display());
+    let recover = format!("`cetcd --data-dir {} store recover`", cetcd_core::shell::quote(&dir.to_string_lossy()));
     let anew = "To start a new service instead, use another --data-dir.";
     let way_out = match &error {
         Error::Missing { .. } | Error::Behind { .. } | Error::Damaged { .. } => {

@@ -7,6 +7,7 @@ use cetcd_api::actions::{
     AttachUserPolicyRequest, CreatePolicyRequest, DeletePolicyRequest, DetachUserPolicyRequest, GetPolicyRequest,
     ListPoliciesRequest, UpdatePolicyRequest,
 };
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 
 use super::uin;
@@ -107,7 +108,7 @@ fn write(client: &Client, name: &str, file: &PathBuf) -> Result<()> {
         inform!("Updated policy {name}. The change applies immediately wherever the policy is attached.");
     } else {
         client.call(&CreatePolicyRequest { policy_name: name.into(), policy_document: document, description: None })?;
-        inform!("Created policy {name}. Attach it to a user with `cetcd access policy attach {name} USER`.");
+        inform!("Created policy {name}. Attach it to a user with `cetcd access policy attach {} USER`.", quote(name));
     }
     Ok(())
 }

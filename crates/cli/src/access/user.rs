@@ -5,6 +5,7 @@ use cetcd_api::actions::{
     AddUserRequest, AttachUserPolicyRequest, CreateAccessKeyRequest, DeleteAccessKeyRequest, DeleteUserRequest,
     ListAccessKeysRequest, ListUsersRequest, UpdateAccessKeyRequest,
 };
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
@@ -89,7 +90,10 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
                 client.call(&AttachUserPolicyRequest { policy_id, attach_uin: made.uin })?;
             }
             if policy.is_empty() {
-                inform!("{name} has no permissions yet. Grant some with `cetcd access policy attach POLICY {name}`.");
+                inform!(
+                    "{name} has no permissions yet. Grant some with `cetcd access policy attach POLICY {}`.",
+                    quote(name)
+                );
             }
             show_key(format, made.json_of(|f| f.secret_id), made.json_of(|f| f.secret_key))
         }

@@ -1,0 +1,43 @@
+//! Quoting for commands that are printed for a user to paste.
+
+/// Returns `text` as one shell word, quoted if a shell would otherwise split or expand it.
+///
+/// Control characters are written as escapes in `$'…'`, so the word is also safe to print on a terminal.
+pub fn quote(text: &str) -> String {
+    let is_plain = |c: char| c.is_alphanumeric() || "-_.:@/=,+%".contains(c);
+    // zsh expands a leading `=`.
+    if !text.is_empty() && !text.starts_with('=') && text.chars().all(is_plain) {
+        return text.to_owned();
+    }
+    if !text.contains(steers_terminal) {
+        return format!("'{}'", text.replace('\'', r"'\''"));
+    }
+    let escaped = |c: char| match c {
+        '\'' | '\\' => format!("\\{c}"),
+        _ if steers_terminal(c) => c.to_string().as_bytes().escape_ascii().to_string(),
+        _ => c.to_string(),
+    };
+    format!("$'{}'", text.chars().map(escaped).collect::<String>())
+}
+
+/// Returns true for control characters, line separators and the marks that reverse the direction of text.
+pub fn steers_terminal(c: char) -> bool {
+    c.is_control() || matches!(c, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_words_that_a_shell_would_change_are_quoted() {
+        for plain in ["orders", "订单", "--endpoints=https://10.0.0.1:2379"] {
+            assert_eq!(quote(plain), plain);
+        }
+        for special in ["", "my app", "$HOME", "a;b", "~", "*", "https://[::1]:2379", "=ls", "#1"] {
+            assert_eq!(quote(special), format!("'{special}'"));
+        }
+        assert_eq!(quote("Bob's"), r"'Bob'\''s'");
+        assert_eq!(quote("a\n'\u{1b}\u{9b}"), r"$'a\n\'\x1b\xc2\x9b'");
+    }
+}
