@@ -1,16 +1,13 @@
 """The command line's tools for operators: files, contexts, confirmations, checks, reports, bundles."""
 
-import fcntl
 import json
 import os
-import pty
 import stat
 import subprocess
 import tarfile
-import termios
 
 import pytest
-from support.command import cetcd, environment_of
+from support.command import at_terminal, cetcd, environment_of
 from support.server import BINARY, Server
 
 
@@ -45,15 +42,6 @@ def test_a_context_names_a_service_without_its_data_directory(server, orders):
     assert stat.S_IMODE((server.home / "config/cetcd/contexts.toml").stat().st_mode) == 0o600
     assert server.credentials()["TENCENTCLOUD_SECRET_KEY"] not in cetcd(server, "context", "list", "-o", "yaml")
     assert "context wrong does not exist" in cetcd(server, "list", "--context", "wrong", code=1)
-
-
-def at_terminal(server, command, typed):
-    """Runs the command as the leader of a terminal's foreground process group, as an interactive shell does."""
-    keyboard, terminal = pty.openpty()
-    with open(keyboard, "wb", buffering=0) as keys, open(terminal) as screen:
-        keys.write(f"{typed}\n".encode())
-        return subprocess.run(command, stdin=screen, stderr=screen, env=environment_of(server), timeout=60, check=False,
-                              start_new_session=True, preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0)).returncode
 
 
 @pytest.mark.parametrize(("typed", "options", "code"), [("yes", [], 1), ("orders", [], 0), ("", ["--yes"], 0)])

@@ -1,38 +1,53 @@
 //! `cetcd apply` and `cetcd diff`: instances as a file describes them. An instance is found by its name, and never deleted.
 
+mod manifest;
+mod matching;
+mod meaning;
 mod plan;
+mod scalar;
+mod syntax;
 
-use std::{io, path::PathBuf, process::ExitCode, time::Duration};
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    io,
+    path::PathBuf,
+    process::ExitCode,
+    time::Duration,
+};
 
-use anyhow::{Context, Result, bail, ensure};
+use anyhow::{Context, Result, ensure};
 use cetcd_api::{
-    Action, Input, Record,
+    Action, Code, Record,
     actions::{
-        CreateEtcdInstance, DescribeEtcdChargeRequest, DescribeEtcdConfigurationRequest,
-        DescribeEtcdConfigurationResponse, DisableEtcdInstanceDeletionProtection, EnableEtcdInstanceDeletionProtection,
-        ModifyEtcdAttribute, ModifyEtcdConfiguration, ModifyEtcdSettings, ResizeEtcdInstance, UpgradeEtcdInstance,
+        CreateEtcdInstance, CreateEtcdInstanceRequest, DescribeEtcdChargeRequest, DescribeEtcdConfigurationRequest,
+        DescribeEtcdConfigurationResponse, DescribeEtcdQuotaRequest, DescribeEtcdSubnetsRequest,
+        DisableEtcdInstanceDeletionProtection, EnableEtcdInstanceDeletionProtection, ModifyEtcdAttribute,
+        ModifyEtcdConfiguration, ModifyEtcdSettings, ResizeEtcdInstance, UpgradeEtcdInstance,
     },
-    decode,
     structures::Etcd,
 };
 use cetcd_client::{Document, Reply};
-use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
-use self::plan::{AT_CREATION, Difference, NAME, Plan, Update, VERSION, at, compare, split};
+use self::{
+    manifest::Desired,
+    plan::{AT_CREATION, Difference, NAME, Plan, Update, VERSION, at, compare, lacks_lease_checkpoints, split},
+};
 use super::{
     Exit,
     change::{Wait, change},
-    client::Client,
+    client::{Client, Error, unless_refused},
     create, names,
     output::{Format, inform, print, text},
 };
 
+const CREATE: <CreateEtcdInstanceRequest as Record>::Fields = CreateEtcdInstanceRequest::FIELD;
+
 /// Names the file.
 #[derive(Debug, clap::Args)]
 pub struct Apply {
-    /// YAML or JSON file, or `-` for standard input. Each document describes one instance, using the fields of
-    /// CreateEtcdInstance and ModifyEtcdSettings
+    /// YAML or JSON file, or `-` for standard input. Each document describes one instance or a list of them, using
+    /// the fields of CreateEtcdInstance and ModifyEtcdSettings. The output of `cetcd get -o yaml` is accepted too
     #[arg(long, short)]
     file: PathBuf,
     /// Seconds to wait for each change. The change continues after a timeout
@@ -43,28 +58,51 @@ pub struct Apply {
 /// One document, checked against the service.
 struct Checked {
     document: Value,
-    /// The parameters of its creation, where there is no such instance.
-    creation: Option<Document<CreateEtcdInstance>>,
+    target: Target,
     plan: Plan,
+}
+
+enum Target {
+    Existing(String),
+    New(Document<CreateEtcdInstance>),
 }
 
 /// Prints what `apply` would change.
 pub fn diff(client: &Client, apply: &Apply, format: Format) -> Result<ExitCode> {
-    let all = checked(client, apply, format)?;
+    let (all, over_quota) = check(client, apply)?;
+    print_differences(&all, format)?;
+    if let Some(error) = over_quota {
+        inform!("warning: `cetcd apply` would refuse this file: {error}");
+    }
     Ok(if all.iter().all(|one| one.plan.differences.is_empty()) { ExitCode::SUCCESS } else { Exit::Differs.into() })
 }
 
 /// Checks every document, then makes the changes one after another.
 pub fn apply(client: &Client, apply: &Apply, format: Format) -> Result<()> {
-    for Checked { document, creation, mut plan } in checked(client, apply, format)? {
-        if let Some(creation) = creation {
-            let id = client.call(&creation)?.instance_id.clone();
-            create::watch(client, &id, Duration::from_secs(apply.timeout))?;
-            plan = compare(&split(&document).1.into(), &in_force(client, &client.instance(&id)?)?)?;
-        }
-        for (update, parameters) in &plan.requests {
-            send(client, *update, parameters, Some(&Wait::at_most(apply.timeout)))?;
-        }
+    let (all, over_quota) = check(client, apply)?;
+    over_quota.map_or(Ok(()), Err).context("nothing was changed")?;
+    print_differences(&all, format)?;
+    let wait = Wait::at_most(apply.timeout);
+    let run = |plan: &Plan| {
+        plan.requests.iter().try_for_each(|(update, request)| send(client, *update, request, Some(&wait)))
+    };
+    for Checked { document, target, plan } in all {
+        let id = match target {
+            Target::New(creation) => {
+                let id = client.call(&creation)?.instance_id.clone();
+                create::watch(client, &id, Duration::from_secs(apply.timeout))?;
+                id
+            }
+            Target::Existing(id) => {
+                run(&plan)?;
+                if plan.requests.iter().all(|(update, _)| *update != Update::Upgrade) {
+                    continue;
+                }
+                id
+            }
+        };
+        // A creation takes no settings, and an upgrade can reveal a setting that the old version ignored.
+        run(&compare(&split(&document).1.into(), &in_force(client, &client.instance(&id)?)?)?)?;
     }
     Ok(())
 }
@@ -90,92 +128,161 @@ fn send(client: &Client, update: Update, parameters: &Map<String, Value>, wait: 
     send(client, parameters, wait)
 }
 
-fn checked(client: &Client, apply: &Apply, format: Format) -> Result<Vec<Checked>> {
-    let documents = read(apply).with_context(|| format!("cannot use {}", apply.file.display()))?;
-    let instances = names::instances(client)?;
-    let (mut all, mut data, mut rows) = (Vec::new(), Vec::new(), Vec::new());
-    for document in documents {
+fn print_differences(all: &[Checked], format: Format) -> Result<()> {
+    let (mut data, mut rows) = (Vec::new(), Vec::new());
+    for Checked { document, target, plan: Plan { differences, .. } } in all {
         let name = text(&document[NAME]);
-        let one =
-            check(client, document, &instances).with_context(|| format!("nothing was changed: cannot apply {name}"))?;
-        let differences = &one.plan.differences;
         rows.extend(differences.iter().map(|it| vec![name.clone(), it.field.clone(), text(&it.from), text(&it.to)]));
-        data.push(json!({ "Name": name, "New": one.creation.is_some(), "Differences": differences }));
-        all.push(one);
+        data.push(json!({ "Name": name, "New": matches!(target, Target::New(_)), "Differences": differences }));
     }
     if rows.is_empty() && format == Format::Table {
         inform!("No differences.");
-    } else {
-        print(format, &Value::Array(data), &["instance", "field", "from", "to"], rows)?;
+        return Ok(());
     }
-    Ok(all)
+    print(format, &Value::Array(data), &["instance", "field", "from", "to"], rows)
 }
 
-fn read(apply: &Apply) -> Result<Vec<Value>> {
-    let source = if apply.file.as_os_str() == "-" {
-        io::read_to_string(io::stdin())?
+/// Checks the whole file without changing anything. Also returns the error if the new instances exceed the quota.
+fn check(client: &Client, apply: &Apply) -> Result<(Vec<Checked>, Option<anyhow::Error>)> {
+    let (source, file) = if apply.file.as_os_str() == "-" {
+        (cetcd_text::read_from(io::stdin(), "standard input", syntax::MAX_BYTES)?, "standard input".to_owned())
     } else {
-        std::fs::read_to_string(&apply.file)?
+        (cetcd_text::read(&apply.file, syntax::MAX_BYTES)?, apply.file.display().to_string())
     };
-    let mut all: Vec<Value> = Vec::new();
-    for document in serde_yaml::Deserializer::from_str(source.trim_start_matches('\u{feff}')) {
-        let document = Value::deserialize(document)?;
-        if document.is_null() {
-            continue;
-        }
-        ensure!(document[NAME].is_string(), "document {} has no `Name`", all.len() + 1);
-        ensure!(
-            all.iter().all(|other| other[NAME] != document[NAME]),
-            "two documents have the same Name, {}",
-            document[NAME]
-        );
-        all.push(document);
-    }
-    ensure!(!all.is_empty(), "the file describes no instance. A minimal document is `Name: orders`");
-    Ok(all)
-}
-
-fn check(client: &Client, document: Value, instances: &[Reply<Etcd>]) -> Result<Checked> {
-    let (creation, settings) = split(&document);
-    let creation = create::completed(client, Document::new(creation))?;
-    // A misspelt field is an error, also where nothing would be sent.
-    let mut settings = Document::<ModifyEtcdSettings>::new(settings);
-    settings.set(|f| f.instance_id, "etcd-abcd1234");
-    decodes(&settings)?;
-    decodes(&creation)?;
-    match instances.iter().filter(|instance| document[NAME] == instance.name).collect::<Vec<_>>()[..] {
-        [] => {
-            client.check(&creation)?;
-            let new = Difference { field: NAME.to_owned(), from: Value::Null, to: document[NAME].clone() };
-            Ok(Checked {
-                document,
-                creation: Some(creation),
-                plan: Plan { differences: vec![new], requests: Vec::new() },
-            })
-        }
-        [instance] => {
-            let (id, in_force) = (&instance.instance_id, in_force(client, instance)?);
-            ensure!(
-                in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,
-                "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
-            );
-            for (path, command) in AT_CREATION.iter().filter(|(path, _)| at(&document, path).is_some()) {
+    let unusable = || format!("nothing was changed: cannot use {file}");
+    let mut documents = manifest::read(&source).with_context(unusable)?;
+    let instances = names::instances(client)?;
+    let existing: Vec<&Etcd> = instances.iter().map(|instance| &**instance).collect();
+    let found = matching::assign(&documents, &existing).with_context(unusable)?;
+    correct_network_ids(client, &mut documents)?;
+    let folded = |name: &str| name.to_lowercase().replace(scalar::is_blank, "");
+    let by_folded_name: HashMap<_, _> = existing.iter().map(|one| (folded(&one.name), &one.name)).collect();
+    let (mut all, mut creations) = (Vec::new(), HashMap::new());
+    for (desired, found) in documents.into_iter().zip(&found) {
+        let Desired { name, line, .. } = &desired;
+        let checked = if let Some(index) = found {
+            check_existing(client, &desired.document, &instances[*index])
+        } else {
+            if let Some(similar) = by_folded_name.get(&folded(name)) {
                 inform!(
-                    "{id}: {} applies only when an instance is created. Change it with `{command}`.",
-                    path.join("/")
+                    "warning: {name} is a new instance. Its name differs from {similar} only in letter case or spaces."
                 );
             }
-            let plan = compare(&document, &in_force)?;
-            plan.requests.iter().try_for_each(|(update, parameters)| send(client, *update, parameters, None))?;
-            Ok(Checked { document, creation: None, plan })
-        }
-        _ => bail!("several instances have that name. Rename one with `cetcd modify ID --name NAME`"),
+            check_new(client, &desired, &mut creations)
+        };
+        let (target, plan) =
+            checked.with_context(|| format!("nothing was changed: cannot apply {name} (line {line})"))?;
+        all.push(Checked { document: desired.document, target, plan });
     }
+    let new = found.iter().filter(|found| found.is_none()).count();
+    Ok((all, exceeded_quota(client, instances.len(), new)?))
 }
 
-fn decodes<A: Action>(parameters: &Document<A>) -> Result<()> {
-    decode::<A>(Input::Json(&serde_json::to_vec(parameters)?))?;
+/// Gives IDs of VPCs and subnets the letter case that they have in the service's settings.
+fn correct_network_ids(client: &Client, documents: &mut [Desired]) -> Result<()> {
+    let fields = documents.iter_mut().filter_map(|desired| desired.document.as_object_mut()).flatten();
+    let names = [CREATE.vpc_id.name, CREATE.service_subnet_id.name, CREATE.subnet_ids.name];
+    let ids = fields.filter(|(name, _)| names.contains(&name.as_str())).flat_map(|(_, value)| match value {
+        Value::Array(ids) => ids.as_mut_slice(),
+        id => std::slice::from_mut(id),
+    });
+    let ids: Vec<_> = ids.filter(|id| text(id).contains(char::is_uppercase)).collect();
+    if ids.is_empty() {
+        return Ok(());
+    }
+    let Some(offered) = unless_refused(client.call(&DescribeEtcdSubnetsRequest {}))? else { return Ok(()) };
+    let known: Vec<_> = offered.subnets.iter().flatten().flat_map(|one| [&one.vpc_id, &one.subnet_id]).collect();
+    for id in ids {
+        let written = text(id);
+        if let Some(correct) = known.iter().find(|known| known.eq_ignore_ascii_case(&written))
+            && !known.contains(&&written)
+        {
+            *id = correct.as_str().into();
+        }
+    }
     Ok(())
+}
+
+/// A dry run checks one creation against the quota, but not all of them together.
+fn exceeded_quota(client: &Client, existing: usize, new: usize) -> Result<Option<anyhow::Error>> {
+    if new < 2 {
+        return Ok(None);
+    }
+    let quota = unless_refused(client.call(&DescribeEtcdQuotaRequest {}))?;
+    Ok(quota.filter(|quota| (existing + new) as u64 > quota.quota_limit).map(|quota| {
+        let message = format!(
+            "the file adds {new} instances to the existing {existing}, but the quota in {} is {}. Delete instances, or \
+             ask the server's operator to raise `limits.instances_per_region`",
+            client.region(),
+            quota.quota_limit
+        );
+        let code = Code::LimitExceededQuotaEtcdLimit.as_str().to_owned();
+        Error::Refused { code, message, request_id: quota.request_id().to_owned() }.into()
+    }))
+}
+
+/// `accepted` caches the completed parameters of documents that differ only in name and description, which were
+/// validated already. Each distinct configuration thus costs one set of requests.
+fn check_new(
+    client: &Client,
+    desired: &Desired,
+    accepted: &mut HashMap<String, Map<String, Value>>,
+) -> Result<(Target, Plan)> {
+    let mut shared = desired.document.as_object().cloned().unwrap_or_default();
+    let own: Vec<_> =
+        [NAME, CREATE.description.name].iter().filter_map(|field| shared.shift_remove_entry(*field)).collect();
+    // An even number of members was printed during a resize.
+    if let Some(members) = desired.members.filter(|members| members % 2 == 1) {
+        shared.entry(CREATE.size.name).or_insert(members.into());
+    }
+    let shared = Value::Object(shared);
+    let mut parameters = match accepted.entry(shared.to_string()) {
+        Entry::Occupied(known) => known.get().clone(),
+        Entry::Vacant(unknown) => {
+            let mut creation = create::completed(client, Document::new(split(&shared).0))?;
+            creation.set(|f| f.name, desired.name.clone());
+            client.check(&creation)?;
+            check_new_settings(client, &shared)?;
+            unknown.insert(cetcd_client::parameters(&creation)?).clone()
+        }
+    };
+    parameters.extend(own);
+    let new = Difference { field: NAME.to_owned(), from: Value::Null, to: desired.name.clone().into() };
+    Ok((Target::New(Document::new(parameters)), Plan { differences: vec![new], requests: Vec::new() }))
+}
+
+/// Checks the settings that will be sent after the creation.
+fn check_new_settings(client: &Client, document: &Value) -> Result<()> {
+    let settings = manifest::settings(document)?;
+    manifest::check_election_timeout(&settings)?;
+    if settings.maintenance_window.as_ref().is_none_or(|window| !window.contains(' ')) {
+        return Ok(());
+    }
+    // Only the service knows its time zones. It validates the window before it looks for the instance.
+    client.check(&settings).or_else(|error| match error.downcast_ref() {
+        Some(Error::Refused { code, .. }) if !code.starts_with(Code::InvalidParameter.as_str()) => Ok(()),
+        _ => Err(error),
+    })
+}
+
+fn check_existing(client: &Client, document: &Value, instance: &Reply<Etcd>) -> Result<(Target, Plan)> {
+    let (id, in_force) = (&instance.instance_id, in_force(client, instance)?);
+    ensure!(
+        in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,
+        "another change is in progress. Wait for it with `cetcd wait {id} --for task`"
+    );
+    let plan = compare(document, &in_force)?;
+    let changes_billing = plan.differences.iter().any(|one| one.field == CREATE.charge_type.name);
+    for (path, command) in AT_CREATION {
+        if at(document, path).is_some() && !(changes_billing && path == [CREATE.charge_prepaid.name]) {
+            inform!("{id}: {} applies only when an instance is created. Change it with `{command}`.", path.join("/"));
+        }
+    }
+    if lacks_lease_checkpoints(document, &in_force) {
+        inform!("{id}: LeaseCheckpoints is ignored, because it requires etcd 3.4.31, 3.5.13 or later.");
+    }
+    plan.requests.iter().try_for_each(|(update, parameters)| send(client, *update, parameters, None))?;
+    Ok((Target::Existing(id.clone()), plan))
 }
 
 /// All that is compared, in one object.

@@ -111,7 +111,12 @@ impl Client {
         Ok(())
     }
 
-    /// The instances that are known by name.
+    /// Returns true if `--yes` was given or a prompt was answered already.
+    pub fn is_confirmed(&self) -> bool {
+        self.is_confirmed.load(Ordering::Relaxed)
+    }
+
+    /// The IDs that names and IDs were resolved to.
     pub fn names(&self) -> MutexGuard<'_, HashMap<String, String>> {
         self.names.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -151,6 +156,12 @@ impl Client {
         Ok(self.api.list(&Document::<A>::new(self.resolved(request)?))?)
     }
 
+    /// Returns true if the service reports that no instance has this ID. A refusal leaves that unknown, and gives false.
+    pub fn lacks_id(&self, id: &str) -> Result<bool> {
+        let request = DescribeEtcdInstancesRequest { instance_ids: Some(vec![id.into()]), ..Default::default() };
+        Ok(unless_refused(self.api.call(&request).map_err(Into::into))?.is_some_and(|found| found.total_count == 0))
+    }
+
     /// The request's parameters, with IDs in the place of instance names.
     fn resolved<A: Action>(&self, request: &impl RequestOf<A>) -> Result<Map<String, Value>> {
         let mut parameters = cetcd_client::parameters(request)?;
@@ -173,6 +184,14 @@ impl Client {
 /// The error for a resource that a list lacks. It has the same form and exit code as the service's own.
 pub fn not_found(message: String, request_id: &str) -> anyhow::Error {
     Error::Refused { code: "ResourceNotFound".to_owned(), message, request_id: request_id.to_owned() }.into()
+}
+
+/// Turns the service's refusal into `None`, for an optional lookup that a policy may deny or an older service may lack.
+pub fn unless_refused<T>(result: Result<T>) -> Result<Option<T>> {
+    match result {
+        Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { .. })) => Ok(None),
+        result => result.map(Some),
+    }
 }
 
 /// The `Filters` of a request that has a single filter.

@@ -73,6 +73,7 @@ const POLL_EVERY: Duration = Duration::from_millis(150);
 /// Makes the instance and waits.
 pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     let parameters = parameters(client, &create)?;
+    super::confirm::name_reuse(client, parameters.get(|f| f.name).as_str().unwrap_or_default(), None)?;
     let began = Instant::now();
     let answer = client.call(&parameters)?;
     let id = &answer.instance_id;
@@ -208,7 +209,7 @@ impl Display {
     fn show(&mut self, steps: &[Reply<TaskStepInfo>]) {
         for step in steps {
             let (name, state) = (titles::of_step(&step.step), titles::of_state(&cell!(step.life_state)));
-            let why = cell!(step.failed_msg);
+            let why = super::output::one_line(&cell!(step.failed_msg));
             let line = if why.is_empty() { format!("{name:37} {state}") } else { format!("{name:37} {state}: {why}") };
             match &self.all {
                 Some(all) => {

@@ -112,7 +112,7 @@ pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format
 }
 
 fn logs(client: &Client, logs: &Logs, format: Format) -> Result<()> {
-    let (id, only) = names::member(&logs.id, logs.member.as_deref());
+    let (id, only) = names::member(client, &logs.id, logs.member.as_deref())?;
     let mut next: BTreeMap<String, u64> = BTreeMap::new();
     repeat(logs.follow, || {
         let members = match only {

@@ -72,6 +72,9 @@ pub fn run(client: &Client, modify: &Modify) -> Result<()> {
         });
     attributes.iter().try_for_each(|request| client.check(request))?;
     configuration.iter().try_for_each(|request| client.check(request))?;
+    if let Some(name) = name {
+        super::confirm::name_reuse(client, name, Some(id))?;
+    }
     let wait = Wait::at_most(*timeout);
     attributes.iter().try_for_each(|request| change(client, id, request, &wait))?;
     configuration.iter().try_for_each(|request| change(client, id, request, &wait))

@@ -1,4 +1,7 @@
 //! Instances by their names, wherever the API takes their IDs.
+//!
+//! A name such as `etcd-postgres` has the form of an ID. Such a text is an ID if an instance has that ID, and otherwise
+//! a name.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +19,7 @@ use cetcd_core::{
 use cetcd_store::{Store, records};
 use serde_json::{Map, Value};
 
-use super::client::{Client, Error};
+use super::client::{Client, unless_refused};
 
 /// The parameter that names the instance, in every action that is about one.
 pub const INSTANCE_ID: &str = DeleteEtcdInstanceRequest::FIELD.instance_id.name;
@@ -42,23 +45,26 @@ pub fn resolve(client: &Client, parameters: &mut Map<String, Value>) -> Result<(
     Ok(())
 }
 
-fn replace(client: &Client, id: &mut Value) -> Result<()> {
-    let Some(name) = id.as_str().filter(|text| !text.is_empty() && InstanceId::parse(text).is_none()) else {
-        return Ok(());
+fn replace(client: &Client, value: &mut Value) -> Result<()> {
+    let Some(text) = value.as_str().filter(|text| !text.is_empty()) else { return Ok(()) };
+    let known = client.names().get(text).cloned();
+    let id = match known {
+        Some(id) => Some(id),
+        None if InstanceId::parse(text).is_none() => remember(client, text, existing(client, text)?)?,
+        None => {
+            let named = if client.lacks_id(text)? { existing(client, text)? } else { Vec::new() };
+            // An ID is bound too, so that it cannot become another instance's name while a deletion is awaited.
+            remember(client, text, if named.is_empty() { vec![text.to_owned()] } else { named })?
+        }
     };
-    if let Some(known) = client.names().get(name) {
-        *id = known.as_str().into();
-        return Ok(());
-    }
-    let name = name.to_owned();
-    if let Some(found) = remember(client, &name, existing(client, &name)?)? {
-        *id = found.into();
+    if let Some(id) = id {
+        *value = id.into();
     }
     Ok(())
 }
 
 /// The IDs of the existing instances with this name.
-fn existing(client: &Client, name: &str) -> Result<Vec<String>> {
+pub fn existing(client: &Client, name: &str) -> Result<Vec<String>> {
     Ok(instances(client)?.iter().filter(|one| one.name == name).map(|one| one.instance_id.clone()).collect())
 }
 
@@ -79,25 +85,32 @@ fn only(name: &str, mut ids: Vec<String>) -> Result<Option<String>> {
 
 /// Lets `name` also stand for a deleted instance that has backups, if no existing instance has that name.
 pub fn include_deleted(client: &Client, name: &str) -> Result<()> {
-    if InstanceId::parse(name).is_some() || remember(client, name, existing(client, name)?)?.is_some() {
-        return Ok(());
+    let may_be_id = InstanceId::parse(name).is_some();
+    if may_be_id && !client.lacks_id(name)? {
+        return remember(client, name, vec![name.to_owned()]).map(drop);
     }
-    match client.list(&DescribeEtcdDeletedInstancesRequest::default()) {
-        Ok(deleted) => {
+    let mut ids = existing(client, name)?;
+    if may_be_id || ids.is_empty() {
+        // If the list is refused, the command itself reports the unknown name.
+        let deleted = unless_refused(client.list(&DescribeEtcdDeletedInstancesRequest::default()))?.unwrap_or_default();
+        if deleted.iter().any(|one| one.instance_id == name) {
+            ids = vec![name.to_owned()];
+        } else if ids.is_empty() {
             let named = deleted.iter().filter(|one| one.name.as_deref() == Some(name));
-            remember(client, name, named.map(|one| one.instance_id.clone()).collect()).map(drop)
+            ids.extend(named.map(|one| one.instance_id.clone()));
         }
-        // An older service lacks the action, and a policy may deny it. The command itself reports the unknown name.
-        Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { .. })) => Ok(()),
-        Err(error) => Err(error),
     }
+    remember(client, name, ids).map(drop)
 }
 
 /// Resolves a name or an ID in the store itself, among all accounts and regions. An existing instance takes precedence over
 /// deleted ones that have backups.
 pub async fn in_store(store: &dyn Store, name: &str) -> Result<InstanceId> {
-    if let Some(id) = InstanceId::parse(name) {
-        return Ok(id);
+    let as_id = InstanceId::parse(name);
+    if let Some(id) = &as_id
+        && store.get(&records::instance_key(id)).await?.is_some()
+    {
+        return Ok(id.clone());
     }
     let mut names = BTreeMap::new();
     for entry in store.range(records::INSTANCES).await?.entries {
@@ -105,7 +118,7 @@ pub async fn in_store(store: &dyn Store, name: &str) -> Result<InstanceId> {
         names.insert(instance.id, instance.spec.meta.name);
     }
     let mut ids: Vec<String> = names.iter().filter(|(_, own)| *own == name).map(|(id, _)| id.to_string()).collect();
-    if ids.is_empty() {
+    if as_id.is_some() || ids.is_empty() {
         let mut deleted: BTreeMap<InstanceId, Vec<Snapshot>> = BTreeMap::new();
         for entry in store.range(records::SNAPSHOTS).await?.entries {
             let snapshot: Snapshot = records::decode(&entry)?.value;
@@ -113,10 +126,15 @@ pub async fn in_store(store: &dyn Store, name: &str) -> Result<InstanceId> {
                 deleted.entry(snapshot.instance.clone()).or_default().push(snapshot);
             }
         }
-        deleted.retain(|_, snapshots| Outline::newest(snapshots.iter()).is_some_and(|outline| outline.name == name));
-        ids.extend(deleted.keys().map(ToString::to_string));
+        if as_id.as_ref().is_some_and(|id| deleted.contains_key(id)) {
+            ids = vec![name.to_owned()];
+        } else if ids.is_empty() {
+            deleted
+                .retain(|_, snapshots| Outline::newest(snapshots.iter()).is_some_and(|outline| outline.name == name));
+            ids.extend(deleted.keys().map(ToString::to_string));
+        }
     }
-    only(name, ids)?.as_deref().and_then(InstanceId::parse).with_context(|| {
+    only(name, ids)?.as_deref().and_then(InstanceId::parse).or(as_id).with_context(|| {
         format!(
             "no instance is named {name}. If the service has no record of it, use its ID, which is the name of its \
              folder in backup storage"
@@ -126,15 +144,19 @@ pub async fn in_store(store: &dyn Store, name: &str) -> Result<InstanceId> {
 
 /// Every instance in the region.
 pub fn instances(client: &Client) -> Result<Vec<Reply<Etcd>>> {
-    client.list(&DescribeEtcdInstancesRequest::default())
+    let all = client.list(&DescribeEtcdInstancesRequest::default())?;
+    // Spares a lookup for each of these IDs later.
+    client.names().extend(all.iter().map(|one| (one.instance_id.clone(), one.instance_id.clone())));
+    Ok(all)
 }
 
 /// The instance and the member that are meant: the name of a member names its instance too.
-pub fn member<'a>(id: &'a str, member: Option<&'a str>) -> (&'a str, Option<&'a str>) {
-    match id.rsplit_once("-etcd-") {
-        Some((instance, _)) if member.is_none() && InstanceId::parse(instance).is_some() => (instance, Some(id)),
+pub fn member<'a>(client: &Client, id: &'a str, member: Option<&'a str>) -> Result<(&'a str, Option<&'a str>)> {
+    let instance = id.rsplit_once("-etcd-").map(|(instance, _)| instance);
+    Ok(match instance.filter(|instance| member.is_none() && InstanceId::parse(instance).is_some()) {
+        Some(instance) if !client.lacks_id(instance)? => (instance, Some(id)),
         _ => (id, member),
-    }
+    })
 }
 
 /// The instance that is named; all where none is.

@@ -10,6 +10,7 @@ use cetcd_api::{
         PauseEtcdInstanceRequest, RestartEtcdMembersRequest, ResumeEtcdInstanceRequest,
     },
 };
+use cetcd_core::shell::quote;
 
 use super::{
     change::{Wait, change},
@@ -71,7 +72,7 @@ impl OnMember {
         client: &Client,
         request: impl FnOnce(String, Option<String>) -> R,
     ) -> Result<()> {
-        let (id, member) = super::names::member(&self.id, self.member.as_deref());
+        let (id, member) = super::names::member(client, &self.id, self.member.as_deref())?;
         change(client, id, &request(id.to_owned(), member.map(str::to_owned)), &self.wait)
     }
 }
@@ -90,7 +91,7 @@ pub fn run(client: &Client, command: &Operate) -> Result<()> {
         Operate::Pause { id, note } => {
             client.call(&PauseEtcdInstanceRequest { instance_id: id.into(), note: note.clone() })?;
             until_paused(client, id, true)?;
-            inform!("Paused automatic repair of {id}. Resume it with `cetcd resume {id}`.");
+            inform!("Paused automatic repair of {id}. Resume it with `cetcd resume {}`.", quote(id));
             Ok(())
         }
         Operate::Resume { id } => {
@@ -115,7 +116,8 @@ fn until_paused(client: &Client, id: &str, is_paused: bool) -> Result<()> {
         }
         ensure!(
             began.elapsed() < LONGEST_STEP,
-            "the request was accepted but has not taken effect yet. See `cetcd status {id}` for the reason"
+            "the request was accepted but has not taken effect yet. See `cetcd status {}` for the reason",
+            quote(id)
         );
         std::thread::park_timeout(POLL_EVERY);
     }

@@ -9,6 +9,7 @@ use cetcd_api::{
     },
     structures::{EtcdBackup, EtcdRestoreTarget},
 };
+use cetcd_core::shell::quote;
 use clap::ArgGroup;
 
 use super::{
@@ -77,6 +78,9 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     names::include_deleted(&here, id)?;
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
     let there = there.as_ref().unwrap_or(&here);
+    if let Some(name) = &wanted.new {
+        super::confirm::name_reuse(there, name, None)?;
+    }
     let mut tried = Vec::new();
     if wanted.latest
         && let Some(name) = scan(&here, id)?
@@ -163,7 +167,8 @@ fn has_gone_bad(client: &Client, id: &str, name: &str) -> bool {
 /// The name of the newest good snapshot that is not in `tried`.
 fn newest_good(client: &Client, id: &str, tried: &[String]) -> Result<String> {
     let answer = client.pages(&DescribeEtcdBackupsRequest { instance_id: id.into(), ..Default::default() })?;
-    choose(&answer.backups, tried).with_context(|| format!("no good snapshot is left; see `cetcd snapshot list {id}`"))
+    choose(&answer.backups, tried)
+        .with_context(|| format!("no good snapshot is left; see `cetcd snapshot list {}`", quote(id)))
 }
 
 /// `backups` are sorted newest first. The backup that an in-place restore took of the replaced data comes last: otherwise

@@ -1,9 +1,12 @@
 """The command line, as a person types it."""
 
 import contextlib
+import fcntl
 import json
 import os
+import pty
 import subprocess
+import termios
 
 from support.server import BINARY, VERSIONS
 
@@ -41,3 +44,12 @@ def output_of(server, *arguments, code=0, **environment):
                           cwd=server.home, input="", env=environment_of(server, **environment))
     assert done.returncode == code, f"cetcd {' '.join(arguments)} exited with {done.returncode}: {done.stdout}"
     return done.stdout
+
+
+def at_terminal(server, command, typed):
+    """Runs the command as the leader of a terminal's foreground process group, as an interactive shell does."""
+    keyboard, terminal = pty.openpty()
+    with open(keyboard, "wb", buffering=0) as keys, open(terminal) as screen:
+        keys.write(f"{typed}\n".encode())
+        return subprocess.run(command, stdin=screen, stderr=screen, env=environment_of(server), timeout=60, check=False,
+                              start_new_session=True, preexec_fn=lambda: fcntl.ioctl(0, termios.TIOCSCTTY, 0)).returncode

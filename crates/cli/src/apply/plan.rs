@@ -1,16 +1,17 @@
 //! From a document and what is in force to the requests that make them equal. No I/O.
 
-use anyhow::{Result, bail, ensure};
+use anyhow::{Result, bail};
 use cetcd_api::{
     Record,
-    actions::{CreateEtcdInstanceRequest, ModifyEtcdSettingsRequest},
+    actions::{CreateEtcdInstanceRequest, ModifyEtcdConfigurationRequest, ModifyEtcdSettingsRequest},
     structures::{EtcdAdvancedSettings, EtcdSecuritySettings},
     values::AutoUpgrade,
 };
-use cetcd_core::EtcdVersion;
+use cetcd_core::{EtcdVersion, tuning::Tuning};
 use serde::Serialize;
 use serde_json::{Map, Value};
 
+use super::meaning::is_same;
 use crate::names::INSTANCE_ID;
 
 /// The action that changes an existing instance.
@@ -97,10 +98,13 @@ pub struct Plan {
     pub requests: Vec<(Update, Map<String, Value>)>,
 }
 
+/// Returns true for a field that only ModifyEtcdSettings takes.
+pub fn is_setting(name: &str) -> bool {
+    FIELDS.iter().any(|(path, how)| *path == [name] && matches!(how, Changed::AfterCreation))
+}
+
 /// The parameters of CreateEtcdInstance in a document, and those that only ModifyEtcdSettings takes.
 pub fn split(document: &Value) -> (Map<String, Value>, Map<String, Value>) {
-    let is_setting =
-        |name: &str| FIELDS.iter().any(|(path, how)| *path == [name] && matches!(how, Changed::AfterCreation));
     let fields = document.as_object().cloned().unwrap_or_default();
     let (settings, creation) = fields.into_iter().partition(|(name, _)| is_setting(name));
     (creation, settings)
@@ -117,16 +121,16 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
     for (path, how) in FIELDS {
         let field = path.last().copied().unwrap_or_default();
         let (from, Some(to)) = (&in_force[field], at(document, path)) else { continue };
-        if to.is_null() || from == to || (field == VERSION && has_version(in_force, to)) {
+        if is_same(field, from, to)
+            || (field == VERSION && has_version(document, in_force))
+            || (field == SETTINGS.lease_checkpoints.name && lacks_lease_checkpoints(document, in_force))
+        {
             continue;
         }
         let (action, is_parameter) = match how {
             Changed::By(action) => (action, true),
             Changed::AfterCreation => (Update::Settings, true),
-            Changed::Switch(on, off) => {
-                ensure!(to.is_boolean(), "{field} must be true or false, without quotes");
-                (if *to == true { on } else { off }, false)
-            }
+            Changed::Switch(on, off) => (if *to == true { on } else { off }, false),
             Changed::Never => {
                 bail!("{field} is {from} and cannot be changed. Create a new instance to use another value")
             }
@@ -136,21 +140,36 @@ pub fn compare(document: &Value, in_force: &Value) -> Result<Plan> {
         }
         if let Some((_, parameters)) = plan.requests.last_mut().filter(|_| is_parameter) {
             parameters.insert(field.to_owned(), to.clone());
+            if let Some(prepaid) = document.get(CREATE.charge_prepaid.name).filter(|_| field == CREATE.charge_type.name)
+            {
+                parameters
+                    .insert(ModifyEtcdConfigurationRequest::FIELD.prepaid_config.name.to_owned(), prepaid.clone());
+            }
         }
         plan.differences.push(Difference { field: field.to_owned(), from: from.clone(), to: to.clone() });
     }
     Ok(plan)
 }
 
-/// Whether it runs that version, or a later patch of it that came by itself.
-fn has_version(in_force: &Value, wanted: &Value) -> bool {
-    let version = |value: &Value| value.as_str()?.parse::<EtcdVersion>().ok();
-    version(&in_force[VERSION]).zip(version(wanted)).is_some_and(|(runs, wanted)| {
-        runs == wanted
-            || (in_force[SETTINGS.auto_upgrade.name] == AutoUpgrade::Patch.as_str()
-                && runs.minor == wanted.minor
-                && runs > wanted)
-    })
+fn version(fields: &Value) -> Option<EtcdVersion> {
+    fields[VERSION].as_str()?.parse().ok()
+}
+
+/// Returns true if the instance runs the document's version, or a later patch release that `AutoUpgrade` allows.
+fn has_version(document: &Value, in_force: &Value) -> bool {
+    let auto_upgrade = SETTINGS.auto_upgrade.name;
+    let is_patched = *document.get(auto_upgrade).unwrap_or(&in_force[auto_upgrade]) == AutoUpgrade::Patch.as_str();
+    version(in_force)
+        .zip(version(document))
+        .is_some_and(|(runs, wanted)| runs == wanted || (is_patched && runs.minor == wanted.minor && runs > wanted))
+}
+
+/// Returns true if the document sets `LeaseCheckpoints` for an etcd that is too old for it. The service then reports
+/// `false` whatever is stored, so the field cannot be compared.
+pub fn lacks_lease_checkpoints(document: &Value, in_force: &Value) -> bool {
+    let newest = version(in_force).max(version(document));
+    document.get(SETTINGS.lease_checkpoints.name).is_some()
+        && newest.is_some_and(|version| !Tuning::default().checkpoints_leases(&version))
 }
 
 #[cfg(test)]
@@ -207,6 +226,27 @@ mod tests {
     fn a_patch_that_came_by_itself_is_no_difference() {
         let differences = |version| compare(&json!({ "EtcdVersion": version }), &in_force()).unwrap().differences.len();
         assert_eq!(["v3.5.16", "v3.5.31", "v3.4.23"].map(differences), [0, 1, 1]);
+    }
+
+    #[test]
+    fn older_patch_is_a_difference_if_the_document_ends_automatic_upgrades() {
+        let plan = compare(&json!({ "EtcdVersion": "v3.5.16", "AutoUpgrade": "off" }), &in_force()).unwrap();
+        assert_eq!(plan.requests.last().unwrap().0, Update::Upgrade);
+    }
+
+    #[test]
+    fn lease_checkpoints_do_not_differ_on_a_version_without_them() {
+        let differences = |version| {
+            let current = json!({ "EtcdVersion": version, "LeaseCheckpoints": false });
+            compare(&json!({ "LeaseCheckpoints": true }), &current).unwrap().differences.len()
+        };
+        assert_eq!(["v3.5.12", "v3.5.13"].map(differences), [0, 1]);
+    }
+
+    #[test]
+    fn switch_to_prepaid_sends_the_period() {
+        let plan = compare(&json!({ "ChargeType": "PREPAID", "ChargePrepaid": { "Period": 2 } }), &in_force()).unwrap();
+        assert_eq!(plan.requests[0].1["PrepaidConfig"], json!({ "Period": 2 }));
     }
 
     #[test]

@@ -1,0 +1,273 @@
+//! Parses YAML, and JSON as its subset, into trees of bounded size.
+//!
+//! Scalars stay text, because only a field's type tells whether `no` is a name or a boolean. An alias shares its anchor's
+//! node but counts against the limits at its full size, so any later walk of the trees is bounded too.
+
+use std::{
+    collections::{HashMap, HashSet},
+    rc::Rc,
+};
+
+use granit_parser::{ErrorKind, Event, Parser, ScalarStyle, ScanError, Tag};
+
+/// The largest file, and the most text after aliases are expanded.
+pub const MAX_BYTES: u64 = 16 << 20;
+/// The most keys and values in a file after aliases are expanded.
+const MAX_VALUES: u64 = 1_000_000;
+/// The deepest nesting of lists and mappings.
+const MAX_DEPTH: usize = 16;
+/// The key that copies the fields of other mappings.
+const MERGE: &str = "<<";
+
+/// A mistake in a manifest.
+#[derive(Debug, thiserror::Error)]
+#[error("line {line}: {problem}")]
+pub struct Invalid {
+    /// Counted from 1.
+    pub line: usize,
+    pub problem: String,
+}
+
+impl Invalid {
+    pub fn at(line: usize, problem: impl Into<String>) -> Self {
+        Self { line, problem: problem.into() }
+    }
+
+    fn too_deep(line: usize) -> Self {
+        Self::at(line, format!("lists and mappings are nested deeper than the limit of {MAX_DEPTH} levels"))
+    }
+}
+
+impl From<ScanError> for Invalid {
+    fn from(error: ScanError) -> Self {
+        let (line, column) = (error.marker().line(), error.marker().col() + 1);
+        match error.kind() {
+            ErrorKind::RecursionLimitExceeded => Self::too_deep(line),
+            _ => Self::at(line, format!("invalid YAML or JSON in column {column}: {}", error.info())),
+        }
+    }
+}
+
+/// A value, and the line on which it starts.
+#[derive(Debug, Clone)]
+pub struct Node {
+    pub line: usize,
+    pub content: Content,
+}
+
+#[derive(Debug, Clone)]
+pub enum Content {
+    Null,
+    Text(Rc<str>),
+    List(Rc<[Node]>),
+    Mapping(Rc<[Entry]>),
+}
+
+/// A key of a mapping, with its line and its value.
+#[derive(Debug, Clone)]
+pub struct Entry {
+    pub line: usize,
+    pub key: Rc<str>,
+    pub value: Node,
+}
+
+/// An amount of content, with aliases expanded.
+#[derive(Clone, Copy, Default)]
+struct Size {
+    values: u64,
+    bytes: u64,
+}
+
+/// A finished node, with the measures that an alias of it needs.
+#[derive(Clone)]
+struct Measured {
+    node: Node,
+    size: Size,
+    depth: usize,
+}
+
+/// A list or mapping whose end has not been read yet.
+struct Open {
+    line: usize,
+    anchor: usize,
+    /// Keys and values alternate in a mapping.
+    children: Vec<Node>,
+    deepest_child: usize,
+    total_before: Size,
+}
+
+#[derive(Default)]
+struct Builder {
+    open: Vec<Open>,
+    anchors: HashMap<usize, Measured>,
+    total: Size,
+}
+
+/// Passes each document to `visit` as soon as it is complete, and stops at the first error.
+pub fn parse(source: &str, mut visit: impl FnMut(Node) -> Result<(), Invalid>) -> Result<(), Invalid> {
+    let mut options = granit_parser::Options::default();
+    options.set_emit_comments(false);
+    options.block_scalar_eof_without_line_feed = true;
+    let mut builder = Builder::default();
+    for event in Parser::new_from_str_with_options(source, options) {
+        let (event, span) = event?;
+        if let Some(document) = builder.accept(event, span.start.line())? {
+            visit(document)?;
+        }
+    }
+    Ok(())
+}
+
+impl Builder {
+    /// Returns the document that the event completes, if any.
+    fn accept(&mut self, event: Event<'_>, line: usize) -> Result<Option<Node>, Invalid> {
+        if let Some(tag) = event.tag().filter(|tag| !tag.is_yaml_core_schema()) {
+            let problem = format!("the tag `{}` is not supported. Quote a value that starts with `!`", tag.original());
+            return Err(Invalid::at(line, problem));
+        }
+        let (anchor, finished) = match event {
+            Event::Scalar(text, style, anchor, tag) => {
+                let size = Size { values: 1, bytes: text.len() as u64 };
+                self.charge(size, line)?;
+                let content = scalar(&text, style, tag.as_deref());
+                (anchor, Measured { node: Node { line, content }, size, depth: 0 })
+            }
+            Event::Alias(anchor) => {
+                let target = self.anchors.get(&anchor).cloned();
+                let mut target = target.ok_or_else(|| Invalid::at(line, "an alias is inside its own anchor"))?;
+                self.charge(target.size, line)?;
+                self.check_depth(target.depth, line)?;
+                target.node.line = line;
+                (0, target)
+            }
+            Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+                let total_before = self.total;
+                self.charge(Size { values: 1, bytes: 0 }, line)?;
+                self.check_depth(1, line)?;
+                self.open.push(Open { line, anchor, children: Vec::new(), deepest_child: 0, total_before });
+                return Ok(None);
+            }
+            Event::SequenceEnd | Event::MappingEnd => {
+                let Some(Open { line, anchor, children, deepest_child, total_before: before }) = self.open.pop() else {
+                    return Ok(None);
+                };
+                let content =
+                    if event == Event::MappingEnd { mapping(&children)? } else { Content::List(children.into()) };
+                let size = Size { values: self.total.values - before.values, bytes: self.total.bytes - before.bytes };
+                (anchor, Measured { node: Node { line, content }, size, depth: deepest_child + 1 })
+            }
+            _ => return Ok(None),
+        };
+        // The parser numbers anchors from 1.
+        if anchor != 0 {
+            self.anchors.insert(anchor, finished.clone());
+        }
+        let Some(parent) = self.open.last_mut() else {
+            self.anchors = HashMap::new();
+            return Ok(Some(finished.node));
+        };
+        parent.deepest_child = parent.deepest_child.max(finished.depth);
+        parent.children.push(finished.node);
+        Ok(None)
+    }
+
+    fn charge(&mut self, size: Size, line: usize) -> Result<(), Invalid> {
+        self.total.values += size.values;
+        self.total.bytes += size.bytes;
+        let limit = if self.total.values > MAX_VALUES {
+            format!("{MAX_VALUES} keys and values")
+        } else if self.total.bytes > MAX_BYTES {
+            format!("{} MiB of text", MAX_BYTES >> 20)
+        } else {
+            return Ok(());
+        };
+        Err(Invalid::at(line, format!("the file exceeds the limit of {limit}, counted with aliases expanded")))
+    }
+
+    fn check_depth(&self, added: usize, line: usize) -> Result<(), Invalid> {
+        if self.open.len() + added > MAX_DEPTH { Err(Invalid::too_deep(line)) } else { Ok(()) }
+    }
+}
+
+fn scalar(text: &str, style: ScalarStyle, tag: Option<&Tag>) -> Content {
+    let is_string = style != ScalarStyle::Plain || tag.is_some_and(|tag| tag.is_yaml_core_schema_tag("str"));
+    if !is_string && matches!(text, "" | "~" | "null" | "Null" | "NULL") {
+        Content::Null
+    } else {
+        Content::Text(text.into())
+    }
+}
+
+/// Pairs keys with values, refuses duplicate keys and resolves `<<`.
+fn mapping(children: &[Node]) -> Result<Content, Invalid> {
+    let (mut entries, mut lines, mut merged) = (Vec::new(), HashMap::new(), &[][..]);
+    for [key, value] in children.as_chunks().0 {
+        let line = key.line;
+        let Content::Text(key) = &key.content else { return Err(Invalid::at(line, "a key must be a field name")) };
+        if let Some(first) = lines.insert(key, line) {
+            return Err(duplicate(key, first, line));
+        }
+        match &value.content {
+            Content::List(sources) if &**key == MERGE => merged = sources,
+            _ if &**key == MERGE => merged = std::slice::from_ref(value),
+            _ => entries.push(Entry { line, key: Rc::clone(key), value: value.clone() }),
+        }
+    }
+    let mut present: HashSet<_> = lines.into_keys().collect();
+    for source in merged {
+        let Content::Mapping(fields) = &source.content else {
+            return Err(Invalid::at(source.line, "`<<` must be followed by a mapping or a list of mappings"));
+        };
+        entries.extend(fields.iter().filter(|entry| present.insert(&entry.key)).cloned());
+    }
+    Ok(Content::Mapping(entries.into()))
+}
+
+/// The error for a key that a mapping has on both lines.
+pub fn duplicate(key: &str, first: usize, second: usize) -> Invalid {
+    let key = excerpt(key);
+    let advice = "Remove one, or separate the documents of two instances with a `---` line";
+    Invalid::at(second, format!("`{key}` appears twice (first on line {first}). {advice}"))
+}
+
+/// Shortens a user's text for an error message.
+pub fn excerpt(text: &str) -> String {
+    text.char_indices().nth(64).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn refusal(source: &str) -> String {
+        parse(source, |_| Ok(())).unwrap_err().to_string()
+    }
+
+    #[test]
+    fn duplicate_keys_are_refused_with_both_lines() {
+        let error = refusal("Name: a\nSize: 1\nName: b\n");
+        assert!(
+            error.starts_with("line 3: `Name` appears twice (first on line 1)") && error.contains("---"),
+            "{error}"
+        );
+        assert!(refusal(r#"{"A": [{"B": 1, "B": 1}]}"#).contains("`B` appears twice"));
+    }
+
+    #[test]
+    fn nesting_is_limited_also_through_aliases() {
+        let nested = |depth: usize, inner: &str| format!("{}{inner}{}", "[".repeat(depth), "]".repeat(depth));
+        assert!(parse(&nested(MAX_DEPTH, ""), |_| Ok(())).is_ok());
+        let aliased = format!("- &a {}\n- {}", nested(10, ""), nested(10, "*a"));
+        for source in [nested(MAX_DEPTH + 1, ""), "[".repeat(100_000), "- ".repeat(100_000), aliased] {
+            assert!(refusal(&source).contains("limit of 16 levels"));
+        }
+        assert!(refusal("&a [*a]").contains("inside its own anchor"));
+    }
+
+    #[test]
+    fn aliases_count_at_their_expanded_size() {
+        let repeated = |anchored: &str| format!("- &a {anchored}\n- [{}]", "*a,".repeat(1000));
+        assert!(refusal(&repeated(&format!("[{}]", "x,".repeat(1000)))).contains("limit of 1000000 keys and values"));
+        assert!(refusal(&repeated(&"x".repeat(20_000))).contains("limit of 16 MiB"));
+    }
+}
