@@ -268,7 +268,7 @@ def test_the_audit_log_says_who_did_what_by_which_statement_and_is_whole(server,
         return [(record["Action"], record["Outcome"], record["Decided"]) for record in cetcd(server, "audit", "list", "--user", number, "--output", "json")]
     until("it is written", of_user, 10, 0.1)
     assert of_user() == [("ModifyEtcdAttribute", "ResourceNotFound", "the request matches statement 1 of the policy `QcloudCetcdFullAccess`")]
-    assert "auditor" not in cetcd(server, "audit", "list", "--instance", "etcd-zzzz9999") and "last link: " in cetcd(server, "audit", "verify")
+    assert "auditor" in cetcd(server, "audit", "list", "--instance", "etcd-zzzz9999") and "last link: " in cetcd(server, "audit", "verify")
     log = server.data_dir / "audit.log"
     whole = log.read_text()
     log.write_text(whole.replace(number, "100000000001", 1))

@@ -92,6 +92,9 @@ export interface EtcdAuditRecord {
   Parameters?: string | null
   Milliseconds: number
   Request: string
+  UserName?: string | null
+  InstanceId?: string | null
+  DryRun?: boolean | null
 }
 
 export interface EtcdAutoCompactionSettings {

@@ -85,14 +85,14 @@ function Records({ records }: { records: EtcdAuditRecord[] }) {
           {
             title: t('column.instance'),
             className: 'mono small',
-            cell: (record) => <Instance id={aboutInstance(record.Parameters)} />,
+            cell: (record) => <Instance id={record.InstanceId} />,
           },
-          { title: t('audit.outcome'), cell: (record) => <Outcome outcome={record.Outcome} /> },
+          { title: t('audit.outcome'), cell: (record) => <Outcome record={record} /> },
           {
             title: t('audit.who'),
             cell: (record) => (
               <div>
-                {record.User} <span className="quiet small">{record.SourceIp}</span>
+                {record.UserName ?? record.User} <span className="quiet small">{record.SourceIp}</span>
               </div>
             ),
           },
@@ -103,12 +103,9 @@ function Records({ records }: { records: EtcdAuditRecord[] }) {
   )
 }
 
-function aboutInstance(parameters: string | null | undefined): string | undefined {
-  return /"InstanceId":"(etcd-[a-z0-9]{8})"/.exec(parameters ?? '')?.[1]
-}
-
-function Instance({ id }: { id: string | undefined }) {
-  if (!id) return '–'
+function Instance({ id }: { id: string | null | undefined }) {
+  // A refused request may name anything as its instance.
+  if (!id || !/^etcd-[a-z0-9]{8}$/.test(id)) return '–'
   return (
     <Link to="/instances/$id" params={{ id }}>
       {id}
@@ -116,18 +113,23 @@ function Instance({ id }: { id: string | undefined }) {
   )
 }
 
-function Outcome({ outcome }: { outcome: string }) {
+function Outcome({ record }: { record: EtcdAuditRecord }) {
   const t = useT()
-  const ok = outcome === 'OK'
-  return <span className={`status status-${ok ? 'good' : 'bad'}`}>{ok ? t('audit.ok') : outcome}</span>
+  const ok = record.Outcome === 'OK' || record.Outcome === 'DryRunOperation'
+  if (record.DryRun) {
+    return <span className="status status-idle">{ok ? t('audit.dryRun') : `${t('audit.dryRun')} · ${record.Outcome}`}</span>
+  }
+  return <span className={`status status-${ok ? 'good' : 'bad'}`}>{ok ? t('audit.ok') : record.Outcome}</span>
 }
 
 function Details({ record }: { record: EtcdAuditRecord }) {
   const t = useT()
   return (
     <div className="stack facts-wide">
-      {record.Message && <p className="problem">{record.Message}</p>}
+      {record.Message && record.Outcome !== 'DryRunOperation' && <p className="problem">{record.Message}</p>}
       <dl className="facts">
+        <dt>{t('audit.userId')}</dt>
+        <dd className="mono small">{record.User}</dd>
         <dt>SecretId</dt>
         <dd className="mono small">{record.SecretId}</dd>
         <dt>{t('nav.region')}</dt>

@@ -3,7 +3,8 @@
 use std::process::ExitCode;
 
 use anyhow::{Context, Result};
-use cetcd_api::actions::DescribeEtcdAuditLogRequest;
+use cetcd_api::{Code, actions::DescribeEtcdAuditLogRequest, structures::EtcdAuditRecord};
+use cetcd_client::Reply;
 use cetcd_service::{AuditOptions, audit};
 use clap::Subcommand;
 use serde_json::json;
@@ -23,8 +24,8 @@ pub enum Audit {
         /// Show only requests about this instance
         #[arg(long, value_name = "ID")]
         instance: Option<String>,
-        /// Show only requests made by the user with this numeric ID
-        #[arg(long, value_name = "NUMBER")]
+        /// Show only requests made by the user with this name or numeric ID
+        #[arg(long)]
         user: Option<String>,
         /// Maximum number of records to show
         #[arg(long, default_value_t = 50, value_parser = super::values::up_to::<100>)]
@@ -52,8 +53,23 @@ pub fn run(global: &Global, command: &Audit) -> Result<ExitCode> {
 }
 
 fn list(client: &Client, request: &DescribeEtcdAuditLogRequest, format: Format) -> Result<()> {
-    let (answer, headings) = (client.call(request)?, ["time", "user", "from", "action", "outcome"]);
-    print_items(format, &answer, |f| f.records, headings, |one| cells!(one; time, user, source_ip, action, outcome))
+    let headings = ["time", "user", "from", "action", "outcome", "user name", "instance"];
+    let row = |one: &Reply<EtcdAuditRecord>| {
+        let [time, user, from, action] = cells!(one; time, user, source_ip, action);
+        let [name, instance] =
+            cells!(one; user_name, instance_id).map(|cell| if cell.is_empty() { "-".to_owned() } else { cell });
+        [time, user, from, action, outcome(one), name, instance]
+    };
+    print_items(format, &client.call(request)?, |f| f.records, headings, row)
+}
+
+/// The outcome for the table, in which a dry run must not look like a change.
+fn outcome(record: &EtcdAuditRecord) -> String {
+    match record.outcome.as_str() {
+        code if record.dry_run != Some(true) => code.to_owned(),
+        code if code == audit::OK || code == Code::DryRunOperation.as_str() => "dry-run".to_owned(),
+        code => format!("dry-run:{code}"),
+    }
 }
 
 fn verify(global: &Global) -> Result<ExitCode> {

@@ -378,6 +378,8 @@ impl<S: Dispatch> Gateway<S> {
         let task = self.inner.changes.spawn(async move {
             let started = Instant::now();
             let inner = &gateway.inner;
+            // Read the name first: the request may delete its own user.
+            let user_name = inner.credentials.user_name(&context.account, &context.user);
             let elsewhere = match once.as_ref().zip(inner.replica.get()) {
                 Some((once, replica)) => once.admit_among(replica, &context).await,
                 None => Ok(()),
@@ -391,15 +393,14 @@ impl<S: Dispatch> Gateway<S> {
                     let answering = inner.service.dispatch(&context, action, payload.input(), admit);
                     match std::panic::AssertUnwindSafe(answering).catch_unwind().await {
                         Ok(outcome) => outcome,
-                        Err(_) => Outcome { result: Err(gateway.panicked(&context, action)), parameters: None },
+                        Err(_) => Outcome::failed(gateway.panicked(&context, action)),
                     }
                 }
-                Err(error) => Outcome { result: Err(error.clone()), parameters: None },
+                Err(error) => Outcome::failed(error.clone()),
             };
-            let failure = outcome.result.as_ref().err();
             // A stranger could fill the log with refusals.
-            if failure.is_none() || !context.secret_id.is_empty() {
-                gateway.audit(&Record::new(&context, action.name, outcome.parameters, failure, started.elapsed()));
+            if outcome.result.is_ok() || !context.secret_id.is_empty() {
+                gateway.audit(&Record::new(&context, user_name, action, &outcome, started.elapsed()));
             }
             outcome.result
         });

@@ -22,13 +22,14 @@ impl Gateway<Service> {
         let (context, started) = (self.service().as_resource(name, region, self.inner.clock.now()), Instant::now());
         let body = parameters.to_string();
         let outcome = self.service().dispatch(&context, action, Input::Json(body.as_bytes()), || Ok(())).await;
+        if action.changes && outcome.result.is_ok() {
+            let user_name = self.inner.credentials.user_name(&context.account, &context.user);
+            self.audit(&Record::new(&context, user_name, action, &outcome, started.elapsed()));
+        }
         let answer = match outcome.result {
             Err(error) if error.code() == Code::DryRunOperation => return Ok(Value::Null),
             answer => answer?,
         };
-        if action.changes {
-            self.audit(&Record::new(&context, action.name, outcome.parameters, None, started.elapsed()));
-        }
         serde_json::from_slice::<Value>(&answer)
             .map(|mut answer| answer["Response"].take())
             .map_err(|_| Error::internal())

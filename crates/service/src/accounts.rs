@@ -103,6 +103,11 @@ pub trait Credentials: Send + Sync + 'static {
 
     /// Takes note that a request was signed with it.
     fn used(&self, _pair: &KeyPair, _now: Timestamp) {}
+
+    /// The name for the `user` of a key pair: `root`, a sub-user's name, or `role/NAME:session`. `None` if it is unknown.
+    fn user_name(&self, _account: &str, _user: &str) -> Option<String> {
+        None
+    }
 }
 
 /// All accounts, in memory, kept up to date by the store's watch.
@@ -166,6 +171,20 @@ impl Credentials for Accounts {
         // A temporary one is over before the question comes up.
         if pair.session.is_none() {
             self.last_used.note(&self.store, &pair.secret_id, now);
+        }
+    }
+
+    fn user_name(&self, account: &str, user: &str) -> Option<String> {
+        if user == account {
+            return Some("root".to_owned());
+        }
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        match user.split_once(':') {
+            Some((role, session)) => {
+                let role = known.roles.get(&record::role_key(account, role.parse().ok()?))?;
+                Some(format!("role/{}:{session}", role.name))
+            }
+            None => Some(known.profiles.get(&record::profile_key(account, user))?.name.clone()),
         }
     }
 }

@@ -10,11 +10,12 @@ mod read;
 
 use std::path::{Path, PathBuf};
 
+use cetcd_api::{ActionInfo, Target};
 use serde::Serialize;
 use serde_json::Value;
 use tokio::sync::{mpsc, oneshot};
 
-use crate::{Context, Error};
+use crate::{Context, Error, Outcome};
 use chain::Chain;
 use file::RotatedFile;
 
@@ -53,6 +54,9 @@ pub struct Record<'a> {
     request_id: uuid::Uuid,
     account: String,
     user: &'a str,
+    /// The name at the time of the request. The user may be renamed or deleted later.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    user_name: Option<String>,
     secret_id: &'a str,
     /// The name of the session, where the key pair is a temporary one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -64,7 +68,12 @@ pub struct Record<'a> {
     #[serde(skip_serializing_if = "Option::is_none")]
     decided: Option<String>,
     /// Secrets are replaced; null where the parameters could not be read.
-    parameters: Option<Value>,
+    parameters: Option<&'a Value>,
+    /// The ID of the instance that the request created, which is not among its parameters.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    created_instance: Option<String>,
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    dry_run: bool,
     /// `OK`, or the error code.
     outcome: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -76,23 +85,27 @@ impl<'a> Record<'a> {
     /// Describes a request that has finished.
     pub fn new(
         context: &'a Context,
-        action: &'static str,
-        parameters: Option<Value>,
-        failure: Option<&cetcd_api::Error>,
+        user_name: Option<String>,
+        action: &ActionInfo,
+        outcome: &'a Outcome,
         duration: std::time::Duration,
     ) -> Self {
+        let (parameters, failure) = (outcome.parameters.as_ref(), outcome.result.as_ref().err());
         Self {
             time: context.now,
             request_id: context.request_id,
-            account: owner(context, parameters.as_ref()),
+            account: owner(context, parameters),
             user: &context.user,
+            user_name,
             secret_id: &context.secret_id,
             session: context.access.session().map(|session| session.name.as_str()),
-            action,
+            action: action.name,
             region: &context.region,
             source_ip: context.source_ip,
-            decided: parameters.as_ref().and_then(|parameters| context.allowed_by(parameters)),
+            decided: parameters.and_then(|parameters| context.allowed_by(parameters)),
             parameters,
+            created_instance: created_instance(action, outcome),
+            dry_run: outcome.is_dry_run,
             outcome: failure.map_or(OK, |error| error.code().as_str()),
             message: failure.map(|error| error.message(cetcd_api::Language::En).to_owned()),
             milliseconds: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
@@ -111,6 +124,11 @@ impl<'a> Record<'a> {
 pub struct NotQueued {
     /// The record, for the caller to log elsewhere.
     pub line: String,
+}
+
+fn created_instance(action: &ActionInfo, outcome: &Outcome) -> Option<String> {
+    let body = outcome.result.as_ref().ok().filter(|_| matches!(action.target, Target::NewInstance))?;
+    Some(serde_json::from_slice::<Value>(body).ok()?["Response"]["InstanceId"].as_str()?.to_owned())
 }
 
 /// The account whose log it belongs to. A login elsewhere has none, and is recorded in that of the role.

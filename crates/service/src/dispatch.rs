@@ -2,7 +2,7 @@
 
 use std::future::Future;
 
-use cetcd_api::{Action, ActionInfo, Error, Input};
+use cetcd_api::{Action, ActionInfo, DRY_RUN, Error, Input};
 use serde_json::Value;
 
 use crate::{Context, authorize, dry_run};
@@ -23,6 +23,15 @@ pub struct Outcome {
     /// The parameters for the audit log, secrets taken out; only for actions that change something, and only where
     /// they could be decoded.
     pub parameters: Option<Value>,
+    /// Whether the request asked for a dry run.
+    pub is_dry_run: bool,
+}
+
+impl Outcome {
+    /// The outcome of a request that failed without decoded parameters.
+    pub fn failed(error: Error) -> Self {
+        Self { result: Err(error), parameters: None, is_dry_run: false }
+    }
 }
 
 /// Carries out every action of the registry: implemented for every type that has all handlers.
@@ -46,7 +55,7 @@ async fn run<A: Action, S: Handler<A>>(
 ) -> Outcome {
     let (request, is_dry_run) = match cetcd_api::decode_change::<A>(input) {
         Ok(decoded) => decoded,
-        Err(error) => return Outcome { result: Err(error), parameters: None },
+        Err(error) => return Outcome::failed(error),
     };
     let parameters = A::INFO.changes.then(|| cetcd_api::redacted(A::INFO.request, &request));
     let result = match authorize::admit(context, &request).and_then(|()| admit()) {
@@ -56,7 +65,9 @@ async fn run<A: Action, S: Handler<A>>(
     };
     let mut id = uuid::Uuid::encode_buffer();
     let id = context.request_id.as_hyphenated().encode_lower(&mut id);
-    Outcome { result: result.map(|response| cetcd_api::success(&response, id)), parameters }
+    // An action that declares `DryRun` itself handles it too.
+    let is_dry_run = is_dry_run || parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true);
+    Outcome { result: result.map(|response| cetcd_api::success(&response, id)), parameters, is_dry_run }
 }
 
 macro_rules! dispatch_all {
@@ -80,7 +91,7 @@ macro_rules! dispatch_all {
                         }
                     )*
                     // The registry and this list are one and the same, so this is never reached.
-                    _ => Outcome { result: Err(Error::internal()), parameters: None },
+                    _ => Outcome::failed(Error::internal()),
                 }
             }
         }

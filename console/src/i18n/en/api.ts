@@ -3,6 +3,7 @@
 export const api = {
   // Audit log
   'audit.action': 'Action',
+  'audit.dryRun': 'Dry run',
   'audit.hint': 'API requests that make changes, newest first',
   'audit.instance': 'Instance ID',
   'audit.none': 'No change requests found',
@@ -12,6 +13,7 @@ export const api = {
   'audit.outcome': 'Result',
   'audit.title': 'Audit log',
   'audit.unsupported': 'This server does not provide an audit log',
+  'audit.userId': 'User ID',
   'audit.when': 'Time',
   'audit.who': 'User',
 

@@ -4,6 +4,7 @@ import type { api as en } from '../en/api'
 
 export const api: Record<keyof typeof en, string> = {
   'audit.action': '操作',
+  'audit.dryRun': '试运行',
   'audit.hint': '会产生变更的 API 请求，最新的在前',
   'audit.instance': '实例 ID',
   'audit.none': '没有找到变更请求',
@@ -13,6 +14,7 @@ export const api: Record<keyof typeof en, string> = {
   'audit.outcome': '结果',
   'audit.title': '审计日志',
   'audit.unsupported': '此服务器不提供审计日志',
+  'audit.userId': '用户 ID',
   'audit.when': '时间',
   'audit.who': '用户',
 

@@ -50,7 +50,7 @@ action! {
         request: DescribeEtcdAuditLogRequest {
             /// Returns only requests about this instance.
             "InstanceId" instance_id: Option<String> => length(0, 64), example("etcd-abcd1234");
-            /// Returns only requests made by this user. Specify the numeric user ID, or `role ID:session` for a role.
+            /// Returns only requests made by this user. Specify the User or the UserName of its records.
             "User" user: Option<String> => length(0, 128), example("100000000011");
             /// Returns only requests made before this time (RFC 3339). To get the next page, pass the Next value of the
             /// previous response.
@@ -65,6 +65,6 @@ action! {
             "Next" next: Option<String> => example("2022-03-29T11:30:17.5Z");
         }
         example_request: r#"{"Limit":10}"#,
-        example_response: r#"{"Response":{"Records":[{"Time":"2022-03-29T11:30:17.5Z","Action":"DeleteEtcdInstance","Outcome":"OK","Message":null,"User":"root","SecretId":"AKIDexample","Region":"ap-guangzhou","SourceIp":"127.0.0.1","Decided":null,"Parameters":"{\"InstanceId\":\"etcd-abcd1234\"}","Milliseconds":3,"Request":"51abd77d-f503-41e7-ab28-010083e02a78"}],"Next":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Records":[{"Time":"2022-03-29T11:30:17.5Z","Action":"DeleteEtcdInstance","Outcome":"OK","Message":null,"User":"100000000001","SecretId":"AKIDexample","Region":"ap-guangzhou","SourceIp":"127.0.0.1","Decided":null,"Parameters":"{\"InstanceId\":\"etcd-abcd1234\"}","Milliseconds":3,"Request":"51abd77d-f503-41e7-ab28-010083e02a78","UserName":"root","InstanceId":"etcd-abcd1234","DryRun":false}],"Next":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

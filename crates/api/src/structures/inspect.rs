@@ -88,8 +88,8 @@ structure! {
         "Outcome" outcome: String => example("OK");
         /// The error message, if the request was refused.
         "Message" message: Option<String> => example("error");
-        /// The user who made the request.
-        "User" user: String => example("root");
+        /// Numeric ID of the user who made the request, or `role ID:session` for a role.
+        "User" user: String => example("100000000001");
         /// SecretId of the key pair that signed the request.
         "SecretId" secret_id: String => example("AKIDexample");
         /// Region of the request.
@@ -106,6 +106,12 @@ structure! {
         "Milliseconds" milliseconds: u64 => example("3");
         /// RequestId of the request.
         "Request" request: String => example("51abd77d-f503-41e7-ab28-010083e02a78");
+        /// Name of the user: `root`, the name of a sub-user, or `role/NAME:session` for a role. Null if it is unknown.
+        "UserName" user_name: Option<String> => example("root");
+        /// ID of the instance that the request named or created. Null if there is none.
+        "InstanceId" instance_id: Option<String> => example("etcd-abcd1234");
+        /// Whether the request was a dry run, which changes nothing.
+        "DryRun" dry_run: Option<bool> => example("false");
     }
 }
 

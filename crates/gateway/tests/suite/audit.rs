@@ -53,6 +53,20 @@ async fn a_change_is_recorded_with_who_what_and_outcome() {
 }
 
 #[tokio::test]
+async fn dry_runs_are_marked_whatever_their_outcome() {
+    const DRY: &str = r#"{"InstanceId":"etcd-a1b2c3d4","DryRun":true}"#;
+    let folder = tempfile::tempdir().unwrap();
+    let rig = rig(folder.path());
+    rig.send(V3::post(CHANGE, BODY).build()).await;
+    rig.send(V3::post(CHANGE, DRY).build()).await;
+    rig.send(V3::post("RecoverEtcdInstance", DRY).build()).await;
+    rig.behave(CHANGE, Behaviour::Fail(cetcd_api::Error::instance_not_found("etcd-a1b2c3d4")));
+    rig.send(V3::post(CHANGE, DRY).build()).await;
+    let marks: Vec<bool> = lines(&rig, folder.path()).await.iter().map(|line| line["dry_run"] == true).collect();
+    assert_eq!(marks, [false, true, true, true]);
+}
+
+#[tokio::test]
 async fn secrets_are_not_in_it() {
     let folder = tempfile::tempdir().unwrap();
     let rig = rig(folder.path());

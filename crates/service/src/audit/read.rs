@@ -5,6 +5,7 @@ use std::io;
 use std::ops::ControlFlow;
 use std::os::unix::fs::FileExt;
 
+use cetcd_api::{Code, DRY_RUN};
 use jiff::Timestamp;
 use serde::Deserialize;
 use serde_json::Value;
@@ -26,7 +27,7 @@ pub(crate) struct Wanted {
     pub account: String,
     /// About this instance.
     pub instance: Option<String>,
-    /// By this user.
+    /// By the user with this ID or name.
     pub user: Option<String>,
     /// From before then.
     pub before: Option<Timestamp>,
@@ -41,6 +42,8 @@ pub(crate) struct AuditRecord {
     pub request_id: String,
     account: String,
     pub user: String,
+    #[serde(default)]
+    pub user_name: Option<String>,
     pub secret_id: String,
     pub action: String,
     pub region: String,
@@ -48,10 +51,28 @@ pub(crate) struct AuditRecord {
     #[serde(default)]
     pub decided: Option<String>,
     pub parameters: Option<Value>,
+    #[serde(default)]
+    created_instance: Option<String>,
+    #[serde(default)]
+    dry_run: bool,
     pub outcome: String,
     #[serde(default)]
     pub message: Option<String>,
     pub milliseconds: u64,
+}
+
+impl AuditRecord {
+    /// The ID of the instance that the request named or created.
+    pub fn instance(&self) -> Option<&str> {
+        self.created_instance.as_deref().or_else(|| self.parameters.as_ref()?.get("InstanceId")?.as_str())
+    }
+
+    /// Records of earlier releases lack `dry_run`, but their outcome or parameters show a dry run that succeeded.
+    pub fn is_dry_run(&self) -> bool {
+        self.dry_run
+            || self.outcome == Code::DryRunOperation.as_str()
+            || self.parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true)
+    }
 }
 
 /// What an observation found.
@@ -64,11 +85,12 @@ pub(crate) struct Page {
 }
 
 /// Goes through the files from the newest line to the oldest, until the page is full or enough was read. `may_see` is asked
-/// by the instance that a record is about, if any.
+/// by the instance that a record is about, if any. `name_of` supplies the user's name for records that lack it.
 pub(crate) fn read_back(
     options: &AuditOptions,
     wanted: &Wanted,
     may_see: impl Fn(Option<&str>) -> bool,
+    name_of: impl Fn(&str) -> Option<String>,
 ) -> io::Result<Page> {
     let mut page = Page::default();
     let mut left = BUDGET;
@@ -82,7 +104,7 @@ pub(crate) fn read_back(
         let mut seen = wanted.before;
         let each = |line: &[u8]| {
             // A line that was cut short by a crash is none.
-            let Ok(record) = serde_json::from_slice::<AuditRecord>(line) else { return ControlFlow::Continue(()) };
+            let Ok(mut record) = serde_json::from_slice::<AuditRecord>(line) else { return ControlFlow::Continue(()) };
             if wanted.before.is_some_and(|before| record.time >= before) {
                 return ControlFlow::Continue(());
             }
@@ -91,7 +113,10 @@ pub(crate) fn read_back(
                 return ControlFlow::Break(());
             }
             seen = Some(record.time);
-            if is_wanted(&record, wanted) && may_see(about(&record)) {
+            if record.user_name.is_none() && record.account == wanted.account {
+                record.user_name = name_of(&record.user);
+            }
+            if is_wanted(&record, wanted) && may_see(record.instance()) {
                 page.records.push(record);
             }
             ControlFlow::Continue(())
@@ -111,12 +136,8 @@ pub(crate) fn read_back(
 
 fn is_wanted(record: &AuditRecord, wanted: &Wanted) -> bool {
     record.account == wanted.account
-        && wanted.instance.as_deref().is_none_or(|id| about(record) == Some(id))
-        && wanted.user.as_ref().is_none_or(|user| record.user == *user)
-}
-
-fn about(record: &AuditRecord) -> Option<&str> {
-    record.parameters.as_ref()?.get("InstanceId")?.as_str()
+        && wanted.instance.as_deref().is_none_or(|id| record.instance() == Some(id))
+        && wanted.user.as_ref().is_none_or(|user| record.user == *user || record.user_name.as_ref() == Some(user))
 }
 
 pub(super) enum Ended {
@@ -198,11 +219,11 @@ mod tests {
     #[test]
     fn pages_go_on_where_the_last_one_ended_across_files() {
         let (_folder, options) = log();
-        let first = read_back(&options, &wanted(3), |_| true).unwrap();
+        let first = read_back(&options, &wanted(3), |_| true, |_| None).unwrap();
         assert_eq!(ids(&first), ["r1501", "r1500", "r1499"]);
-        let second = read_back(&options, &Wanted { before: first.next, ..wanted(2) }, |_| true).unwrap();
+        let second = read_back(&options, &Wanted { before: first.next, ..wanted(2) }, |_| true, |_| None).unwrap();
         assert_eq!(ids(&second), ["r1498", "r1497"]);
-        let all = read_back(&options, &wanted(5000), |_| true).unwrap();
+        let all = read_back(&options, &wanted(5000), |_| true, |_| None).unwrap();
         assert_eq!((all.records.len(), all.next), (1502, None));
         assert_eq!(all.records.last().unwrap().request_id, "r0");
     }
@@ -210,27 +231,46 @@ mod tests {
     #[test]
     fn another_account_sees_its_own_lines_and_an_instance_only_what_is_about_it() {
         let (_folder, options) = log();
-        let others = read_back(&options, &Wanted { account: "2".to_owned(), ..wanted(1) }, |_| true).unwrap();
+        let others = read_back(&options, &Wanted { account: "2".to_owned(), ..wanted(1) }, |_| true, |_| None).unwrap();
         assert_eq!(ids(&others), ["r1499"]);
         let about =
-            read_back(&options, &Wanted { instance: Some("etcd-b".to_owned()), ..wanted(10) }, |_| true).unwrap();
+            read_back(&options, &Wanted { instance: Some("etcd-b".to_owned()), ..wanted(10) }, |_| true, |_| None)
+                .unwrap();
         assert_eq!(ids(&about), ["r1500"]);
-        let none = read_back(&options, &Wanted { account: "3".to_owned(), ..wanted(10) }, |_| true).unwrap();
+        let none = read_back(&options, &Wanted { account: "3".to_owned(), ..wanted(10) }, |_| true, |_| None).unwrap();
         assert_eq!(none, Page::default());
     }
 
     #[test]
     fn a_page_is_full_of_what_may_be_seen() {
         let (_folder, options) = log();
-        let page = read_back(&options, &wanted(2), |instance| instance == Some("etcd-a")).unwrap();
+        let page = read_back(&options, &wanted(2), |instance| instance == Some("etcd-a"), |_| None).unwrap();
         assert_eq!(ids(&page), ["r1501", "r1499"]);
+    }
+
+    #[test]
+    fn records_of_earlier_releases_get_names_and_dry_run_marks() {
+        let folder = tempfile::tempdir().unwrap();
+        let options = AuditOptions::new(folder.path().join("audit.log"));
+        let changed = |second, old, new| line(second, "1", "etcd-a").replace(old, new);
+        let lines = [
+            line(0, "1", "etcd-a"),
+            changed(1, "OK", "DryRunOperation"),
+            changed(2, r#""InstanceId""#, r#""DryRun":true,"InstanceId""#),
+            changed(3, r#""action""#, r#""user_name":"former","action""#),
+        ];
+        std::fs::write(&options.path, lines.concat()).unwrap();
+        let by_name = Wanted { user: Some("alice".to_owned()), ..wanted(10) };
+        let page = read_back(&options, &by_name, |_| true, |_| Some("alice".to_owned())).unwrap();
+        assert_eq!(ids(&page), ["r2", "r1", "r0"], "a recorded name is not replaced");
+        assert_eq!(page.records.iter().map(AuditRecord::is_dry_run).collect::<Vec<_>>(), [true, true, false]);
     }
 
     #[test]
     fn a_log_that_is_not_there_is_empty() {
         let folder = tempfile::tempdir().unwrap();
         assert_eq!(
-            read_back(&AuditOptions::new(folder.path().join("x")), &wanted(1), |_| true).unwrap(),
+            read_back(&AuditOptions::new(folder.path().join("x")), &wanted(1), |_| true, |_| None).unwrap(),
             Page::default()
         );
     }

@@ -1,5 +1,7 @@
 //! DescribeEtcdAuditLog: who changed what, of the caller's own account.
 
+use std::sync::Arc;
+
 use cetcd_api::{
     Code, Error,
     actions::{DescribeEtcdAuditLog, DescribeEtcdAuditLogRequest, DescribeEtcdAuditLogResponse},
@@ -9,7 +11,7 @@ use cetcd_identity::Resource;
 use jiff::Timestamp;
 
 use crate::{
-    Context, Handler, Service,
+    Context, Credentials, Handler, Service,
     audit::{AuditRecord, Wanted, read_back},
 };
 
@@ -41,7 +43,9 @@ impl Handler<DescribeEtcdAuditLog> for Service {
             Some(id) => caller.may(&caller.instance(id)),
             None => caller.may(&Resource::everything("cetcd", &caller.region, &caller.account)),
         };
-        let read = tokio::task::spawn_blocking(move || read_back(&options, &wanted, may_see)).await;
+        let (accounts, account) = (Arc::clone(&self.accounts), Arc::clone(&context.account));
+        let name_of = move |user: &str| accounts.user_name(&account, user);
+        let read = tokio::task::spawn_blocking(move || read_back(&options, &wanted, may_see, name_of)).await;
         let page = read.map_err(|error| error.to_string()).and_then(|page| page.map_err(|error| error.to_string()));
         let page = page.map_err(|reason| {
             tracing::error!(reason, "cannot read the audit log");
@@ -66,6 +70,7 @@ fn moment(text: &str) -> Result<Timestamp, Error> {
 }
 
 fn shown(record: AuditRecord) -> EtcdAuditRecord {
+    let (instance_id, dry_run) = (record.instance().map(str::to_owned), Some(record.is_dry_run()));
     let parameters = record.parameters.map(|parameters| {
         let mut text = parameters.to_string();
         if let Some((end, _)) = text.char_indices().nth(PARAMETERS) {
@@ -86,5 +91,8 @@ fn shown(record: AuditRecord) -> EtcdAuditRecord {
         parameters,
         milliseconds: record.milliseconds,
         request: record.request_id,
+        user_name: record.user_name,
+        instance_id,
+        dry_run,
     }
 }
