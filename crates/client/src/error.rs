@@ -27,6 +27,18 @@ pub enum Error {
         /// The cause.
         reason: String,
     },
+    /// The API's certificate is untrusted, expired or for another host.
+    #[error(
+        "cannot verify the certificate of {endpoint}: {reason}\nUse a host name that the certificate contains, and pass \
+         its CA with --ca-file FILE (or CETCD_CA_FILE). If the server generated its own certificate, the CA is \
+         tls/ca.crt in the server's data directory"
+    )]
+    Untrusted {
+        /// The URL of the API.
+        endpoint: String,
+        /// The cause.
+        reason: String,
+    },
     /// A request or response does not have the declared types. The parser's message is left out: it may quote a secret.
     #[error("the {part} of {action} does not match the API of this release. Use the same release as the server")]
     Mismatch {

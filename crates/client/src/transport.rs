@@ -37,11 +37,14 @@ impl Transport {
         })))
     }
 
-    /// Posts `body` to the root of `endpoint`. Every failure is [`Error::Unreachable`].
+    /// Posts `body` to the root of `endpoint`. A failure is [`Error::Untrusted`] or [`Error::Unreachable`].
     pub fn post(&self, endpoint: &str, headers: &[(&str, &str)], body: &[u8]) -> Result<Response, Error> {
-        let unreachable = |error: cetcd_http::Error| Error::Unreachable {
-            endpoint: cetcd_http::redact(endpoint),
-            reason: error.to_string(),
+        let unreachable = |error: cetcd_http::Error| {
+            let endpoint = cetcd_http::redact(endpoint);
+            match error {
+                cetcd_http::Error::Certificate(reason) => Error::Untrusted { endpoint, reason },
+                error => Error::Unreachable { endpoint, reason: error.to_string() },
+            }
         };
         let mut request = Request::post(format!("{endpoint}/"));
         for (name, value) in headers {
