@@ -82,6 +82,11 @@ impl Client {
         Self { api, is_confirmed: self.is_confirmed.load(Ordering::Relaxed).into(), names: Mutex::default() }
     }
 
+    /// The URL of the API.
+    pub fn endpoint(&self) -> &str {
+        self.api.endpoint()
+    }
+
     /// The region of its requests.
     pub fn region(&self) -> &str {
         &self.api.region

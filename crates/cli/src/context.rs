@@ -67,7 +67,8 @@ struct Saved {
     contexts: BTreeMap<String, Context>,
 }
 
-fn variable(name: &str) -> Option<String> {
+/// The value of an environment variable, unless it is empty.
+pub fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
@@ -120,22 +121,43 @@ impl Context {
         else {
             bail!(
                 "no key pair found: {} has no {CREDENTIALS_FILE}. Set TENCENTCLOUD_SECRET_ID and \
-                 TENCENTCLOUD_SECRET_KEY, or pass the service's data directory with --data-dir",
+                 TENCENTCLOUD_SECRET_KEY, run `cetcd login URL`, or pass the service's data directory with --data-dir",
                 dir.display()
             );
         };
-        let endpoint = match &global.endpoint {
-            Some(endpoint) => endpoint.clone(),
-            None => fs::read_to_string(dir.join(ADDRESS_FILE)).unwrap_or_else(|_| "http://127.0.0.1:8379".to_owned()),
-        };
-        let endpoint = endpoint.trim().trim_end_matches('/').to_owned();
-        let endpoint = if endpoint.contains("://") { endpoint } else { format!("http://{endpoint}") };
+        let endpoint = unnamed_endpoint(global);
         let region = global.region.clone().or_else(|| named("TENCENTCLOUD_REGION")).unwrap_or_default();
         let ca_file = global.ca_file.clone().or_else(|| Some(dir.join("tls/ca.crt")).filter(|path| path.exists()));
         // The data directory's key is long-term, also when a shell has exported it. The API refuses it with a token.
         let token = variable("TENCENTCLOUD_TOKEN").filter(|_| file.get("TENCENTCLOUD_SECRET_ID") != Some(&secret_id));
         Ok(Self { endpoint, region, ca_file, secret_id, secret_key, token })
     }
+}
+
+/// The URL of the API from flags, the environment or the data directory.
+fn unnamed_endpoint(global: &Global) -> String {
+    let endpoint = global.endpoint.clone().or_else(|| fs::read_to_string(global.data_dir().join(ADDRESS_FILE)).ok());
+    let endpoint = endpoint.as_deref().unwrap_or("http://127.0.0.1:8379").trim().trim_end_matches('/');
+    if endpoint.contains("://") { endpoint.to_owned() } else { format!("http://{endpoint}") }
+}
+
+/// The URL of the API that commands use. Unlike [`Context::of`], this needs no key pair.
+pub fn endpoint(global: &Global) -> Result<String> {
+    if global.context.is_some() || (!global.names_a_service() && Saved::read()?.current.is_some()) {
+        return Ok(Context::of(global)?.endpoint);
+    }
+    Ok(unnamed_endpoint(global))
+}
+
+/// Saves `context` and makes it the default. An existing context is replaced only if it is for the same URL.
+pub fn save_as_default(name: &str, context: Context) -> Result<()> {
+    let mut saved = Saved::read()?;
+    if let Some(other) = saved.contexts.get(name).filter(|other| other.endpoint != context.endpoint) {
+        bail!("context {name} already exists for {}. Choose another name with --name", other.endpoint);
+    }
+    saved.contexts.insert(name.to_owned(), context);
+    saved.current = Some(name.to_owned());
+    saved.write()
 }
 
 /// The ID of the key pair that the service wrote to its data directory, if this user can read it.

@@ -5,13 +5,13 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_api::{
     actions::{
         CreateEtcdInstance, DescribeEtcdAvailableVersionsRequest, DescribeEtcdCreatingProgressRequest,
-        DescribeEtcdSubnetsRequest,
+        DescribeEtcdSubnetsRequest, EnableEtcdInternetRequest,
     },
-    structures::TaskStepInfo,
+    structures::{EtcdTaskInfo, TaskStepInfo},
     values::StepState,
 };
 use cetcd_client::{Document, Reply};
@@ -19,6 +19,8 @@ use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
 use serde_json::{Map, Value};
 
 use super::{
+    address::{self, Addresses},
+    change::{self, Wait},
     client::Client,
     output::{Format, cell, inform, items, print_data, say},
     titles,
@@ -45,6 +47,9 @@ pub struct Create {
     /// Subnet for the client endpoint [default: the first member subnet]
     #[arg(long)]
     service_subnet: Option<String>,
+    /// Network whose machines may connect, such as 10.0.0.0/8 (repeatable). Gives the instance a public address
+    #[arg(long, value_name = "CIDR", value_parser = network, conflicts_with = "no_wait")]
+    allow: Vec<String>,
     /// Description of the instance
     #[arg(long)]
     description: Option<String>,
@@ -67,11 +72,16 @@ pub struct Create {
 
 const DEFAULT_SIZE: u64 = cetcd_core::instance::DEFAULT_SIZE as u64;
 
+/// The limit of `AllowedNetworks` in EnableEtcdInternet.
+const MOST_NETWORKS: usize = 32;
+
 /// Between two looks at the progress: under the service's limit of 20 requests a second.
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
 /// Makes the instance and waits.
 pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
+    let networks = create.allow.len();
+    ensure!(networks <= MOST_NETWORKS, "--allow accepts at most {MOST_NETWORKS} networks (got {networks})");
     let parameters = parameters(client, &create)?;
     let began = Instant::now();
     let answer = client.call(&parameters)?;
@@ -84,7 +94,46 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
         Format::Table => say!("{id}")?,
         Format::Json | Format::Yaml | Format::Name => print_data(format, answer.json())?,
     }
+    if create.no_wait {
+        inform!("Next: {} wait {id} --for running", address::program());
+        return Ok(());
+    }
+    if !create.allow.is_empty() {
+        open(client, id, &create).with_context(|| {
+            let (program, allow) = (address::program(), create.allow.join(" --allow "));
+            format!(
+                "{id} is running, but its public address is not open. After fixing the cause, run `{program} internet \
+                 enable {id} --allow {allow}`. Cause"
+            )
+        })?;
+    }
+    // The instance exists, so a failed lookup must not make a script create it again.
+    match client.instance(id).and_then(|instance| Addresses::of(client, &instance)) {
+        Ok(addresses) => inform!("\n{}", addresses.after_creation()),
+        Err(error) => inform!("warning: cannot look up the endpoint of {id}: {error:#}"),
+    }
     Ok(())
+}
+
+/// Checks a value of `--allow` by the service's rule, so that a typo is refused before the instance is created.
+fn network(text: &str) -> Result<String, &'static str> {
+    cetcd_core::internet::network(text)
+        .map(|network| network.to_string())
+        .ok_or("expected an IP address, or a CIDR network with no host bits set (10.0.0.0/8, not 10.0.0.1/8)")
+}
+
+/// Opens the public address of the new instance.
+fn open(client: &Client, id: &str, create: &Create) -> Result<()> {
+    // The service refuses a change until the creation's task has finished.
+    let deadline = Duration::from_secs(create.timeout);
+    let began = Instant::now();
+    let is_creating = |task: &Reply<EtcdTaskInfo>| task.task_type == "create_instance" && task.life_state == "process";
+    while change::tasks(client, id)?.iter().any(is_creating) && began.elapsed() < deadline {
+        std::thread::park_timeout(POLL_EVERY);
+    }
+    inform!("Opening a public address for {}", create.allow.join(", "));
+    let request = EnableEtcdInternetRequest { instance_id: id.into(), allowed_networks: create.allow.clone() };
+    change::change(client, id, &request, &Wait::at_most(create.timeout))
 }
 
 fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdInstance>> {

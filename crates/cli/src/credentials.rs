@@ -1,12 +1,16 @@
 //! `cetcd credentials`: how to be let in, and replacing that.
 
-use std::path::{Path, PathBuf};
+use std::{
+    io::IsTerminal,
+    path::{Path, PathBuf},
+};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, ensure};
 use cetcd_api::{
+    Code,
     actions::{
-        DescribeEtcdCertificatesRequest, DescribeEtcdCredentialsRequest, IssueEtcdCertificateRequest,
-        RevokeEtcdCertificateRequest, RotateEtcdCredentialsRequest,
+        DescribeEtcdCertificatesRequest, DescribeEtcdCredentialsRequest, DescribeEtcdCredentialsResponse,
+        IssueEtcdCertificateRequest, RevokeEtcdCertificateRequest, RotateEtcdCredentialsRequest,
     },
     structures::{EtcdCertificate, EtcdCredential},
 };
@@ -14,8 +18,9 @@ use cetcd_client::Reply;
 use cetcd_host::files::{private_dir, write_private};
 
 use super::{
+    address::{Addresses, Choice},
     change::{Wait, change},
-    client::Client,
+    client::{Client, Error},
     output::{self, Format, cell, cells, inform, print_data, print_items, say},
 };
 
@@ -31,6 +36,26 @@ pub struct Credentials {
     /// Write ca.crt, client.crt and client.key to this directory, with mode 0600
     #[arg(long, value_name = "DIR")]
     write: Option<PathBuf>,
+    #[command(flatten)]
+    shown: Shown,
+}
+
+/// Options for what is printed.
+#[derive(Debug, clap::Args)]
+struct Shown {
+    /// Print the private key even if the output is a terminal
+    #[arg(long, conflicts_with = "write")]
+    show_key: bool,
+    /// Address of the instance to use in the etcdctl command [default: the one that this machine can reach]
+    #[arg(long, value_enum, requires = "write")]
+    address: Option<Choice>,
+}
+
+impl Shown {
+    /// A key on a screen ends up in scrollback and recordings. Pipes, files and the formats for scripts always get it.
+    fn hides_key(&self, format: Format) -> bool {
+        !self.show_key && format == Format::Table && std::io::stdout().is_terminal()
+    }
 }
 
 #[derive(Debug, clap::Subcommand)]
@@ -69,6 +94,8 @@ struct Issue {
     /// Write ca.crt, client.crt and client.key to this directory, with mode 0600
     #[arg(long, value_name = "DIR")]
     write: Option<PathBuf>,
+    #[command(flatten)]
+    shown: Shown,
 }
 
 /// Replaces an instance's credentials.
@@ -118,19 +145,41 @@ pub fn run(client: &Client, show: &Credentials, format: Format) -> Result<()> {
     }
     let id = show.id.as_deref().unwrap_or_default();
     let Some(dir) = &show.write else {
-        let answer = client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary: None })?;
+        if show.shown.hides_key(format) {
+            return print_without_key(client, id);
+        }
+        let answer = fetch(client, id, false)?;
         if format == Format::Table {
             return answer.credentials.iter().flatten().try_for_each(print_texts);
         }
         return print_data(format, answer.json_of(|f| f.credentials));
     };
-    let files = write(client, id, dir, false)?;
+    let files = write(client, id, endpoint(client, id, show.shown.address)?, dir, false)?;
     if let Some(info) =
         files.files.as_ref().and_then(|[_, cert, _]| cetcd_pki::first_to_expire(&std::fs::read(cert).ok()?))
     {
         inform!("The client certificate expires at {:.0}. Run this command again before then.", info.not_after);
     }
     say!("etcdctl {}", files.etcdctl_flags().join(" "))?;
+    Ok(())
+}
+
+/// Prints the two certificates, the endpoint and the ways to get the private key.
+fn print_without_key(client: &Client, id: &str) -> Result<()> {
+    // Certificates without their key renew no client, so this must not clear an expiry warning.
+    let answer = fetch(client, id, true)?;
+    let credential = answer.credentials.iter().flatten().next();
+    if let Some([ca, certificate, _]) = credential.map(pem_texts) {
+        output::write(format_args!("{ca}{certificate}"))?;
+    }
+    if let Some(endpoint) = Addresses::of(client, &*client.instance(id)?)?.reachable() {
+        inform!("Endpoint: {endpoint}");
+    }
+    if credential.is_some() {
+        inform!("The private key is hidden. Add --write DIR to save all three files, or --show-key to print the key.");
+    } else {
+        inform!("{id} has no TLS credentials.");
+    }
     Ok(())
 }
 
@@ -151,8 +200,16 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
         days: issue.days,
     };
     // The key is given out once: whatever may fail comes before.
-    let place =
-        issue.write.as_deref().map(|dir| anyhow::Ok((endpoint(client, &issue.id)?, folder(dir)?))).transpose()?;
+    ensure!(
+        issue.write.is_some() || !issue.shown.hides_key(format),
+        "the private key is available only once, and is not printed on a terminal by default. Add --write DIR to save \
+         it, or --show-key to print it. No certificate was issued"
+    );
+    let place = issue
+        .write
+        .as_deref()
+        .map(|dir| anyhow::Ok((endpoint(client, &issue.id, issue.shown.address)?, folder(dir)?)))
+        .transpose()?;
     let answer = client.call(&request)?;
     let credential = &answer.credential;
     inform!("The client certificate expires at {}. Issue a new one before then.", answer.expires_at);
@@ -206,22 +263,25 @@ fn rotate(client: &Client, rotate: &Rotate) -> Result<()> {
 }
 
 /// Writes the credentials of `id` into `dir`. `temporary` files do not count as a download for the expiry warning.
-pub fn write(client: &Client, id: &str, dir: &Path, temporary: bool) -> Result<ClientFiles> {
-    let endpoint = endpoint(client, id)?;
-    let answer = client
-        .call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary: temporary.then_some(true) })?;
+pub fn write(client: &Client, id: &str, endpoint: String, dir: &Path, temporary: bool) -> Result<ClientFiles> {
+    let answer = fetch(client, id, temporary)?;
     let Some(credential) = answer.credentials.iter().flatten().next() else {
         return Ok(ClientFiles { endpoint, files: None });
     };
     Ok(ClientFiles { endpoint, files: Some(put(credential, &folder(dir)?)?) })
 }
 
-fn endpoint(client: &Client, id: &str) -> Result<String> {
-    let endpoint = client.instance(id)?.endpoint.clone().unwrap_or_default();
-    if endpoint.is_empty() {
-        bail!("{id} has no endpoint yet. Check its status with `cetcd get {id}`");
-    }
-    Ok(endpoint)
+fn fetch(client: &Client, id: &str, temporary: bool) -> Result<Reply<DescribeEtcdCredentialsResponse>> {
+    let call = |temporary| client.call(&DescribeEtcdCredentialsRequest { instance_id: id.into(), temporary });
+    call(temporary.then_some(true)).or_else(|error| match error.downcast_ref() {
+        // A server of an earlier release does not know `Temporary`.
+        Some(Error::Refused { code, .. }) if temporary && code == Code::UnknownParameter.as_str() => call(None),
+        _ => Err(error),
+    })
+}
+
+fn endpoint(client: &Client, id: &str, choice: Option<Choice>) -> Result<String> {
+    Addresses::of(client, &*client.instance(id)?)?.for_credentials(choice)
 }
 
 fn folder(dir: &Path) -> Result<PathBuf> {

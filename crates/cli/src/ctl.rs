@@ -9,7 +9,12 @@ use anyhow::{Context, Result};
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::versions::Installer;
 
-use super::{Global, client::Client, credentials};
+use super::{
+    Global,
+    address::{Addresses, Choice},
+    client::Client,
+    credentials,
+};
 use cetcd_server::serve::versions;
 
 /// Runs etcdctl against an instance.
@@ -17,6 +22,9 @@ use cetcd_server::serve::versions;
 pub struct Ctl {
     /// Name or ID of the instance
     id: String,
+    /// Address of the instance to connect to [default: the one that this machine can reach]
+    #[arg(long, value_enum)]
+    address: Option<Choice>,
     /// Arguments to pass to etcdctl
     #[arg(last = true, required = true)]
     arguments: Vec<OsString>,
@@ -25,7 +33,8 @@ pub struct Ctl {
 /// Runs etcdctl and answers its exit code. The credentials live in a private directory until it ends.
 pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let client = &Client::open(global)?;
-    let version: EtcdVersion = client.instance(&ctl.id)?.version.parse()?;
+    let instance = client.instance(&ctl.id)?;
+    let version: EtcdVersion = instance.version.parse()?;
     // Any user of the API runs this command, also one who may not read the service's data directory.
     let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();
     let settings = if is_operator { global.settings(None)? } else { global.settings_from(None)? };
@@ -37,11 +46,12 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
              set CETCD_ETCD_VERSIONS_DIR to a directory that has it"
         )
     })?;
+    let endpoint = Addresses::of(client, &instance)?.for_connecting(ctl.address)?;
     let dir = tempfile::Builder::new()
         .prefix("cetcd-ctl-")
         .tempdir()
         .context("cannot create a private temporary directory")?;
-    let files = credentials::write(client, &ctl.id, dir.path(), true)?;
+    let files = credentials::write(client, &ctl.id, endpoint, dir.path(), true)?;
     let mut command = Command::new(&etcdctl);
     if !version.at_least(3, 4) {
         // Older ones speak the API of etcd 2 unless told; newer ones warn of the variable.

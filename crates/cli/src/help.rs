@@ -3,14 +3,14 @@
 use std::path::Path;
 
 use anyhow::{Context, Result};
-use clap::{Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Command, CommandFactory, FromArgMatches, Parser};
 use clap_complete::{ArgValueCandidates, CompleteEnv, CompletionCandidate, Shell, env::Shells};
 
 use super::{
     Arguments, Exit,
     client::Client,
     names,
-    output::{self},
+    output::{self, Format, say},
     values,
 };
 
@@ -19,25 +19,43 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 8] = [
-    ("Get started", &["serve", "create", "credentials", "ctl"]),
+    ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
     ("Inspect", &["status", "list", "get", "members", "top", "alarm", "events", "logs", "tasks", "wait"]),
     ("Change", &["apply", "diff", "resize", "upgrade", "modify", "settings", "cancel", "protect", "delete"]),
     (
         "Maintain and repair",
         &["restart", "move-leader", "defrag", "compact", "pause", "resume", "recover", "doctor", "report"],
     ),
-    ("Back up and monitor", &["snapshot", "policy", "store", "prometheus", "silence"]),
+    ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence"]),
     ("Control access", &["auth", "internet", "access", "account", "key", "audit"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
-    ("Tools", &["context", "api", "completions"]),
+    ("Tools", &["context", "whoami", "api", "completions", "version"]),
 ];
 
-/// The command line with its help.
+/// The commands that the short help describes. It lists only the names of the others.
+const COMMON: [&str; 14] = [
+    "serve",
+    "login",
+    "create",
+    "credentials",
+    "ctl",
+    "console",
+    "list",
+    "status",
+    "resize",
+    "upgrade",
+    "backup",
+    "restore",
+    "recover",
+    "delete",
+];
+
+/// The command line with its full help.
 pub fn command() -> Command {
     let command = Arguments::command();
     let bold = *command.get_styles().get_header();
     let section = |title: &str, lines: Vec<String>| format!("{bold}{title}:{bold:#}\n{}\n", lines.concat());
-    let line = |name: &&str| Some(format!("  {name:13}{}\n", command.find_subcommand(name)?.get_about()?));
+    let line = |name: &&str| summary(&command, name);
     let groups = GROUPS.map(|(title, names)| section(title, names.iter().filter_map(line).collect())).concat();
     let codes = section("Exit codes", Exit::ALL.map(|(exit, meaning)| format!("  {}  {meaning}\n", exit as u8)).into());
     let template = format!(
@@ -46,11 +64,50 @@ pub fn command() -> Command {
     command.help_template(template).after_help(codes)
 }
 
-/// Reads the process's arguments. Ends the process where they are wrong, or only help or completions are wanted.
-pub fn parse() -> Arguments {
+/// The line that describes a subcommand in a list.
+fn summary(command: &Command, name: &str) -> Option<String> {
+    let subcommand = command.find_subcommand(name)?;
+    let names = subcommand.get_name_and_visible_aliases().join(", ");
+    Some(format!("  {names:15}{}\n", subcommand.get_about()?))
+}
+
+/// Replaces the top-level help with one that fits on a screen.
+fn with_short_help(command: Command) -> Command {
+    let bold = *command.get_styles().get_header();
+    let common: String = COMMON.iter().filter_map(|name| summary(&command, name)).collect();
+    let others = GROUPS.iter().filter_map(|(title, names)| {
+        let names: Vec<&str> = names.iter().copied().filter(|name| !COMMON.contains(name)).collect();
+        (!names.is_empty()).then(|| format!("  {title:23}{}\n", names.join(", ")))
+    });
+    let others: String = others.collect();
+    command.help_template(format!(
+        "{{about}}\n\n{{usage-heading}} {{usage}}\n\n{bold}Common commands:{bold:#}\n{common}\n\
+         {bold}More commands:{bold:#}\n{others}\n\
+         Run `cetcd COMMAND --help` for the options of a command.\n\
+         Run `cetcd help --all` for all commands, global options and exit codes."
+    ))
+}
+
+/// Parses the process's arguments. Exits if they are invalid, or if they only ask for help or completions.
+pub fn parse() -> (Arguments, ArgMatches) {
     CompleteEnv::with_factory(|| with_names(command())).var(COMPLETE).complete();
-    let matches = command().try_get_matches().unwrap_or_else(|error| values::explain(error).exit());
-    Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit())
+    // clap's own `help` subcommand takes no flags.
+    let matches = if std::env::args_os().skip(1).eq(["help", "--all"]) {
+        command().try_get_matches_from(["cetcd", "--help"])
+    } else {
+        with_short_help(command()).try_get_matches()
+    };
+    let matches = matches.unwrap_or_else(|error| values::explain(error).exit());
+    (Arguments::from_arg_matches(&matches).unwrap_or_else(|error| error.exit()), matches)
+}
+
+/// Prints the version of this program.
+pub fn version(format: Format) -> Result<()> {
+    let version = env!("CARGO_PKG_VERSION");
+    match format {
+        Format::Table => say!("cetcd {version}"),
+        _ => output::print_data(format, &serde_json::json!({ "Version": version })),
+    }
 }
 
 /// Lets every argument that names an instance be completed from the service.
@@ -105,6 +162,30 @@ mod tests {
         shown.sort_unstable();
         grouped.sort_unstable();
         assert_eq!(grouped, shown);
+    }
+
+    #[test]
+    fn short_help_names_every_command_on_one_screen() {
+        let help = with_short_help(command()).render_long_help().to_string();
+        assert!(help.lines().count() <= 32 && help.lines().all(|line| line.len() <= 100), "{help}");
+        let words: Vec<&str> = help.split([' ', ',', '\n']).collect();
+        for name in GROUPS.map(|(_, names)| names).concat() {
+            assert!(words.contains(&name), "{name} is missing from {help}");
+        }
+    }
+
+    #[test]
+    fn restore_takes_the_instance_before_the_snapshot() {
+        let parse = |line: &str| command().try_get_matches_from(line.split(' '));
+        for restore in ["cetcd restore", "cetcd snapshot restore"] {
+            let help = parse(&format!("{restore} -h")).unwrap_err().to_string();
+            assert!(help.contains(&format!("Usage: {restore} [OPTIONS] [ID] [NAME]")), "{help}");
+            for (rest, is_valid) in
+                [("a b", true), ("a --latest", true), ("--all", true), ("a", false), ("--latest", false)]
+            {
+                assert_eq!(parse(&format!("{restore} {rest}")).is_ok(), is_valid, "{restore} {rest}");
+            }
+        }
     }
 
     #[test]

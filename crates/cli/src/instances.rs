@@ -18,6 +18,7 @@ use cetcd_client::Reply;
 use serde_json::json;
 
 use super::{
+    address::{self, Addresses},
     client::{Client, Error, filter},
     follow::repeat,
     output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, text},
@@ -61,6 +62,9 @@ pub struct Delete {
 /// Between two looks: under the service's limit of 20 requests a second.
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
+/// `list` looks up the public addresses of at most this many instances, because each takes a rate-limited request.
+const MOST_LOOKUPS: usize = 40;
+
 /// Prints every instance.
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     let filters = list.vpc.as_ref().and_then(|vpc| filter("vpc-id", &[vpc]));
@@ -69,27 +73,56 @@ pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     repeat(list.watch, || {
         let all = client.list(&request)?;
         // The JSON is what DescribeEtcdInstances answers; health is a column of the table.
-        let now = (all, if format == Format::Table { health(client)? } else { BTreeMap::new() });
+        let (health, addresses) =
+            if format == Format::Table { (health(client)?, addresses(client, &all)?) } else { Default::default() };
+        let now = (all, health, addresses);
         if printed.as_ref() == Some(&now) {
             return Ok(());
         }
-        let (all, health) = printed.insert(now);
+        let (all, health, addresses) = printed.insert(now);
         if list.watch && format != Format::Table {
             print_streamed(format, &json!(all), "")
         } else {
-            print_list(all, health, format)
+            print_list(all, health, addresses, format)
         }
     })
 }
 
-fn print_list(all: &[Reply<Etcd>], health: &BTreeMap<String, String>, format: Format) -> Result<()> {
-    print_all(format, all, ["id", "name", "status", "version", "members", "health", "endpoint"], |instance| {
-        let [id, name, status, version, endpoint] = cells!(instance; instance_id, name, status, version, endpoint);
+/// The cells for the endpoint and the public endpoint, by instance ID.
+type AddressCells = BTreeMap<String, [String; 2]>;
+
+fn addresses(client: &Client, all: &[Reply<Etcd>]) -> Result<AddressCells> {
+    let is_on_server = address::is_on_server(client);
+    let cells = |(index, instance): (usize, &Reply<Etcd>)| {
+        let internet = if index < MOST_LOOKUPS { address::internet(client, &instance.instance_id)? } else { None };
+        let addresses = Addresses::new(instance, internet.as_deref(), is_on_server);
+        let public = addresses.public().unwrap_or(if internet.is_some() { "-" } else { "unknown" });
+        Ok((instance.instance_id.clone(), [addresses.reachable().unwrap_or_default(), public].map(str::to_owned)))
+    };
+    all.iter().enumerate().map(cells).collect()
+}
+
+fn print_list(
+    all: &[Reply<Etcd>],
+    health: &BTreeMap<String, String>,
+    addresses: &AddressCells,
+    format: Format,
+) -> Result<()> {
+    let headings = ["id", "name", "status", "version", "members", "health", "endpoint", "public endpoint"];
+    print_all(format, all, headings, |instance| {
+        let [id, name, status, version] = cells!(instance; instance_id, name, status, version);
         let members = instance.members.as_deref().unwrap_or_default();
         let running = members.iter().filter(|member| member.status == "Running").count();
         let health = health.get(&id).cloned().unwrap_or_else(|| "unknown".to_owned());
-        [id, name, status, version, format!("{running}/{}", members.len()), health, endpoint]
-    })
+        let [endpoint, public] = addresses.get(&id).cloned().unwrap_or_default();
+        [id, name, status, version, format!("{running}/{}", members.len()), health, endpoint, public]
+    })?;
+    if addresses.len() > MOST_LOOKUPS {
+        inform!(
+            "Public endpoints are shown for the first {MOST_LOOKUPS} instances. For the others, run `cetcd get ID`."
+        );
+    }
+    Ok(())
 }
 
 /// What is wrong with each instance, by ID; one that was not observed yet is left out.
@@ -115,8 +148,10 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     if format == Format::Table {
         let fields =
             pick!(instance; instance_id, name, description, status, version, vpc_id, endpoint, deletion_protection);
+        let addresses = Addresses::new(&instance, Some(&internet), address::is_on_server(client));
         for (name, value) in fields {
-            say!("{name:20}{}", text(&value))?;
+            let is_endpoint = name == instance.name_of(|f| f.endpoint);
+            say!("{name:20}{}", if is_endpoint { addresses.describe() } else { text(&value) })?;
         }
         if internet.enabled {
             let networks = internet.allowed_networks.as_deref().unwrap_or_default().join(", ");

@@ -2,6 +2,7 @@
 
 mod access;
 mod accounts;
+mod address;
 mod api;
 mod apply;
 mod audit;
@@ -22,6 +23,7 @@ mod help;
 mod instances;
 mod internet;
 mod keys;
+mod login;
 mod members;
 mod modify;
 mod names;
@@ -32,6 +34,7 @@ mod policy;
 mod prometheus;
 mod recover;
 mod reference;
+mod refusal;
 mod relocate;
 mod report;
 mod restore;
@@ -188,18 +191,21 @@ enum Command {
     /// Create an instance (an etcd cluster) and wait until it is running
     Create(create::Create),
     /// List instances
+    #[command(visible_alias = "ls")]
     List(instances::List),
     /// Show the health of all instances, worst first, or of one instance in detail
     Status(status::Status),
     /// Wait until an instance reaches a given state
     Wait(status::Wait),
     /// Show the details of an instance
+    #[command(visible_alias = "describe")]
     Get(instances::Get),
     /// Show, save, issue or rotate the TLS credentials of an instance
     Credentials(credentials::Credentials),
     /// Run the matching etcdctl against an instance: cetcd ctl ID -- get --prefix /
     Ctl(ctl::Ctl),
     /// Change the number of members and wait until they are serving
+    #[command(visible_alias = "scale")]
     Resize(change::Resize),
     /// Upgrade etcd one member at a time and wait until it is done
     Upgrade(change::Upgrade),
@@ -230,6 +236,11 @@ enum Command {
     /// Take, list, restore, test and delete backups
     #[command(subcommand)]
     Snapshot(snapshot::Snapshots),
+    /// Take a snapshot and wait until it is stored (same as `snapshot create`)
+    #[command(after_help = "To list, test or delete snapshots, see `cetcd snapshot --help`.")]
+    Backup(snapshot::Create),
+    /// Restore a snapshot in place or into a new instance (same as `snapshot restore`)
+    Restore(restore::Restore),
     /// Manage backup schedules and retention
     #[command(subcommand)]
     Policy(policy::Policies),
@@ -254,6 +265,14 @@ enum Command {
     /// Save connections to cetcd servers and switch between them
     #[command(subcommand)]
     Context(context::Contexts),
+    /// Sign in to a server and make it the default for later commands
+    Login(login::Login),
+    /// Show the server, account and user that commands use
+    Whoami,
+    /// Print the URL of the web console and open it in a browser
+    Console(login::Console),
+    /// Print the version of cetcd
+    Version,
     /// Show the number of instances and the quota
     Quota,
     /// List available etcd versions, or transfer them to an offline host
@@ -342,10 +361,12 @@ enum Command {
 
 /// Runs the command that the process's arguments name, and returns its exit code.
 pub fn main() -> ExitCode {
-    match run(help::parse()) {
+    let (arguments, matches) = help::parse();
+    match run(arguments) {
         Ok(code) => code,
         Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,
-        Err(error) => {
+        Err(mut error) => {
+            refusal::name_flags(&mut error, &matches);
             output::note(format_args!("cetcd: {error:#}"));
             Exit::of(&error).into()
         }
@@ -381,6 +402,10 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Manual { dir } => help::manual(&dir)?,
         Command::Reference => reference::print()?,
         Command::Context(command) => context::run(&global, command)?,
+        Command::Login(login) => login::login(&global, &login)?,
+        Command::Whoami => login::whoami(&Client::open(&global)?, global.output)?,
+        Command::Console(console) => login::console(&global, &console)?,
+        Command::Version => help::version(global.output)?,
         Command::Doctor(doctor) => return doctor::run(&global, &doctor),
         Command::Report(report) => report::run(&global, &report)?,
         Command::Apply(file) => apply::apply(&Client::open(&global)?, &file, global.output)?,
@@ -419,6 +444,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Tasks(tasks) => tasks::run(&Client::open(&global)?, &tasks, global.output)?,
         Command::Events(events) => events::run(&Client::open(&global)?, &events, global.output)?,
         Command::Snapshot(command) => snapshot::run(&global, &command)?,
+        Command::Backup(create) => snapshot::run(&global, &snapshot::Snapshots::Create(create))?,
+        Command::Restore(restore) => restore::run(&global, &restore)?,
         Command::Policy(command) => policy::run(&Client::open(&global)?, &command, global.output)?,
         Command::Delete(delete) => instances::delete(&Client::open(&global)?, &delete)?,
     }

@@ -1,6 +1,6 @@
 //! `cetcd members`, `logs`, `top` and `alarm`: a closer look at an instance's members.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, io::IsTerminal};
 
 use anyhow::Result;
 use cetcd_api::actions::{
@@ -14,11 +14,14 @@ use super::{
     client::Client,
     follow::repeat,
     names,
-    output::{Format, cells, items, print, print_items, print_streamed, size, text},
+    output::{self, Format, cells, items, print, print_items, print_streamed, say, size, text},
 };
 
 /// The largest page of DescribeEtcdMemberLog.
 const PAGE: u64 = 1000;
+
+/// Moves the cursor to the top left corner and erases the screen from there.
+const CLEAR_SCREEN: &str = "\x1b[H\x1b[J";
 
 /// What `top` shows: the metric, its heading, and what its values are multiplied by for that.
 const USAGE: [(&str, &str, Unit); 5] = [
@@ -61,6 +64,9 @@ pub enum Inspect {
     Top {
         /// Name or ID of the instance [default: all instances]
         id: Option<String>,
+        /// Refresh every second until interrupted
+        #[arg(long, short)]
+        watch: bool,
     },
     /// Show etcd alarms. cetcd disarms an alarm once its cause is resolved
     Alarm {
@@ -91,7 +97,7 @@ pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
             print_members(&client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?, format)
         }
         Inspect::Logs(wanted) => logs(client, wanted, format),
-        Inspect::Top { id } => top(client, id.as_deref(), format),
+        Inspect::Top { id, watch } => repeat(*watch, || top(client, id.as_deref(), *watch, format)),
         Inspect::Alarm { id } => alarms(client, id, format),
     }
 }
@@ -140,7 +146,7 @@ fn logs(client: &Client, logs: &Logs, format: Format) -> Result<()> {
     })
 }
 
-fn top(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
+fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> Result<()> {
     let mut all = Vec::new();
     for instance in names::one_or_all(client, id)? {
         let answer = client.call(&DescribeEtcdMetricsRequest {
@@ -162,6 +168,15 @@ fn top(client: &Client, id: Option<&str>, format: Format) -> Result<()> {
     }
     let load = |used: &Value| used["Processor"].as_f64().unwrap_or_default();
     all.sort_by(|a, b| load(b).total_cmp(&load(a)));
+    if is_watching {
+        if format != Format::Table {
+            return print_streamed(format, &json!(all), "");
+        }
+        if std::io::stdout().is_terminal() {
+            output::write(format_args!("{CLEAR_SCREEN}"))?;
+        }
+        say!("{:.0}", jiff::Timestamp::now())?;
+    }
     let row = |used: &Value| {
         let figure =
             |(metric, _, unit): (&str, _, Unit)| used[metric].as_f64().map_or("-".to_owned(), |value| unit.show(value));

@@ -9,7 +9,6 @@ use cetcd_api::{
     },
     structures::{EtcdBackup, EtcdRestoreTarget},
 };
-use clap::ArgGroup;
 
 use super::{
     Global, change,
@@ -22,13 +21,13 @@ use super::{
 
 /// Restores a snapshot.
 #[derive(Debug, clap::Args)]
-#[command(group = ArgGroup::new("snapshot").args(["name", "latest", "all"]).required(true).multiple(true))]
 #[expect(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct Restore {
     /// Name or ID of the instance that the snapshot was taken from
     #[arg(required_unless_present = "all")]
     id: Option<String>,
-    /// Name of the snapshot
+    /// Name of the snapshot. Use --latest instead for the newest one
+    #[arg(required_unless_present_any = ["latest", "all"])]
     name: Option<String>,
     /// Use the newest good snapshot, or the next older one if it turns out to be damaged or missing
     #[arg(long, conflicts_with = "name")]

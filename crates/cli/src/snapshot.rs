@@ -79,8 +79,8 @@ pub enum Snapshots {
 pub struct Create {
     /// Name or ID of the instance
     id: String,
-    /// Name of the snapshot
-    name: String,
+    /// Name of the snapshot [default: manual-DATE-TIME, in UTC]
+    name: Option<String>,
     /// The etcd user that takes the snapshot if authentication is on. The password is read from CETCD_SNAPSHOT_PASSWORD
     #[arg(long)]
     user: Option<String>,
@@ -153,7 +153,8 @@ fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
 }
 
 fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
-    let (id, name) = (&create.id, &create.name);
+    let dated = || jiff::Timestamp::now().strftime("manual-%Y%m%d-%H%M%S").to_string();
+    let (id, name) = (&create.id, &create.name.clone().unwrap_or_else(dated));
     let password = std::env::var("CETCD_SNAPSHOT_PASSWORD").ok().filter(|_| create.user.is_some());
     let began = Instant::now();
     client.call(&CreateEtcdSnapshotRequest {

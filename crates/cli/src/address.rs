@@ -1,0 +1,263 @@
+//! Chooses the address of an instance that the caller can reach.
+
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, ToSocketAddrs, UdpSocket};
+
+use anyhow::{Context, Result};
+use cetcd_api::{
+    actions::{DescribeEtcdInternetRequest, DescribeEtcdInternetResponse},
+    structures::Etcd,
+};
+use cetcd_client::Reply;
+
+use super::{
+    client::{Client, Error},
+    context::variable,
+    output::inform,
+};
+
+/// The value of `--address`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
+pub enum Choice {
+    /// The address for clients in the allowed networks.
+    Public,
+    /// The address for clients on the server, or inside its Kubernetes cluster.
+    Private,
+}
+
+/// The addresses of an instance, and the caller's position relative to them.
+pub struct Addresses {
+    id: String,
+    private: Option<String>,
+    /// Set only while the public address is open.
+    public: Option<String>,
+    allowed: Vec<String>,
+    is_on_server: bool,
+}
+
+/// Returns the state of an instance's public address, or `None` if the service refuses the request. A policy may deny
+/// it, and the instance may have been deleted since it was listed.
+pub fn internet(client: &Client, id: &str) -> Result<Option<Reply<DescribeEtcdInternetResponse>>> {
+    match client.call(&DescribeEtcdInternetRequest { instance_id: id.into() }) {
+        Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { .. })) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+/// Whether the API is served by this machine. An SSH tunnel looks the same, which is why `--address` exists.
+pub fn is_on_server(client: &Client) -> bool {
+    resolve(client.endpoint()).into_iter().any(is_own)
+}
+
+/// The start of a suggested command. A user who needed sudo for this command needs it for the next one.
+pub fn program() -> &'static str {
+    if variable("SUDO_USER").is_some() && rustix::process::geteuid().is_root() { "sudo cetcd" } else { "cetcd" }
+}
+
+impl Addresses {
+    /// Looks up the addresses of `instance`.
+    pub fn of(client: &Client, instance: &Etcd) -> Result<Self> {
+        Ok(Self::new(instance, internet(client, &instance.instance_id)?.as_deref(), is_on_server(client)))
+    }
+
+    /// Takes the addresses from responses that the caller already has.
+    pub fn new(instance: &Etcd, internet: Option<&DescribeEtcdInternetResponse>, is_on_server: bool) -> Self {
+        let open = internet.filter(|internet| internet.open);
+        Self {
+            id: instance.instance_id.clone(),
+            private: instance.endpoint.clone().filter(|endpoint| !endpoint.is_empty()),
+            public: open.and_then(|open| open.endpoint.clone()),
+            allowed: open.and_then(|open| open.allowed_networks.clone()).unwrap_or_default(),
+            is_on_server,
+        }
+    }
+
+    /// The public address, if it is open.
+    pub fn public(&self) -> Option<&str> {
+        self.public.as_deref()
+    }
+
+    /// The address for a client on this machine. Without a public address, that is the private one in any case.
+    pub fn reachable(&self) -> Option<&str> {
+        self.public().filter(|_| !self.can_reach_private()).or(self.private.as_deref())
+    }
+
+    /// The reachable address, with a remark if it is of no use on this machine.
+    pub fn describe(&self) -> String {
+        let endpoint = self.reachable().unwrap_or_default();
+        let remark = if self.is_unreachable(endpoint) { " (reachable only from the server itself)" } else { "" };
+        format!("{endpoint}{remark}")
+    }
+
+    /// The address to connect to now. Warns if this machine cannot reach it.
+    pub fn for_connecting(&self, choice: Option<Choice>) -> Result<String> {
+        let id = &self.id;
+        let endpoint = match choice {
+            Some(Choice::Public) => {
+                return self.public.clone().with_context(|| {
+                    format!("{id} has no open public address. Open one with `{}`", self.command_to_open())
+                });
+            }
+            Some(Choice::Private) => self.private.as_deref(),
+            None => self.reachable(),
+        };
+        let endpoint =
+            endpoint.with_context(|| format!("{id} has no endpoint yet. Check its status with `cetcd get {id}`"))?;
+        if choice.is_none() && self.is_unreachable(endpoint) {
+            inform!(
+                "warning: {endpoint} is reachable only from the server itself. To connect from this machine, run `{}`.",
+                self.command_to_open()
+            );
+        }
+        Ok(endpoint.to_owned())
+    }
+
+    /// The address to print with saved credentials. They are often copied to another machine, so the public address is
+    /// preferred if it also works on this one.
+    pub fn for_credentials(&self, choice: Option<Choice>) -> Result<String> {
+        let endpoint = self.for_connecting(choice.or_else(|| self.admits_server().then_some(Choice::Public)))?;
+        if let Some(public) = self.public().filter(|public| choice.is_none() && *public != endpoint) {
+            inform!("On machines in {}, use --endpoints={public} instead.", self.allowed.join(", "));
+        }
+        Ok(endpoint)
+    }
+
+    /// The last lines of `create`: the endpoint, who can reach it, and the next command.
+    pub fn after_creation(&self) -> String {
+        let (id, program, private) = (&self.id, program(), self.private.as_deref().unwrap_or_default());
+        let save = format!("Next: {program} credentials {id} --write tls");
+        if let Some(public) = &self.public {
+            return format!("Endpoint: {public} (public address, open to {})\n{save}", self.allowed.join(", "));
+        }
+        let open = self.command_to_open();
+        let example = "replace CIDR with the clients' network, such as 10.0.0.0/8";
+        match (is_loopback(private), self.is_on_server) {
+            (false, _) => format!("Endpoint: {private}\n{save}"),
+            (true, false) => {
+                format!("Endpoint: {private} (reachable only from the server itself)\nNext: {open}   ({example})")
+            }
+            (true, true) => format!(
+                "Endpoint: {private} (reachable only from the server itself)\n\
+                 To open it to other machines: {open}   ({example})\n\
+                 Next: {program} ctl {id} -- put hello world"
+            ),
+        }
+    }
+
+    fn command_to_open(&self) -> String {
+        format!("{} internet enable {} --allow CIDR", program(), self.id)
+    }
+
+    fn is_unreachable(&self, endpoint: &str) -> bool {
+        !self.is_on_server && is_loopback(endpoint)
+    }
+
+    /// The name of a Kubernetes Service resolves only inside its cluster.
+    fn can_reach_private(&self) -> bool {
+        self.is_on_server || self.private.as_deref().is_some_and(|url| !is_loopback(url) && !resolve(url).is_empty())
+    }
+
+    /// Whether the public address belongs to this machine and accepts connections from it.
+    fn admits_server(&self) -> bool {
+        let networks = || self.allowed.iter().filter_map(|network| cetcd_core::internet::network(network));
+        let is_allowed = |source: IpAddr| networks().any(|network| network.contains(&source));
+        let targets = self.public().filter(|_| self.is_on_server).map(resolve).unwrap_or_default();
+        !targets.is_empty() && targets.into_iter().all(|ip| is_own(ip) && source_for(ip).is_some_and(is_allowed))
+    }
+}
+
+/// The host of a URL, without its port or the brackets of an IPv6 address.
+fn host(url: &str) -> &str {
+    let rest = url.split_once("://").map_or(url, |(_, rest)| rest);
+    match rest.strip_prefix('[') {
+        Some(bracketed) => bracketed.split(']').next(),
+        None => rest.split([':', '/']).next(),
+    }
+    .unwrap_or_default()
+}
+
+/// Whether the host of a URL is `localhost` or a loopback address.
+pub fn is_loopback(url: &str) -> bool {
+    host(url) == "localhost" || host(url).parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
+}
+
+fn resolve(url: &str) -> Vec<IpAddr> {
+    (host(url), 0).to_socket_addrs().into_iter().flatten().map(|address| address.ip()).collect()
+}
+
+fn is_own(ip: IpAddr) -> bool {
+    ip.is_loopback() || ip.is_unspecified() || source_for(ip) == Some(ip)
+}
+
+/// The source address of this machine's connections to `target`. Connecting a UDP socket sends no packet.
+fn source_for(target: IpAddr) -> Option<IpAddr> {
+    const ANY_PORT: u16 = 9;
+    let unspecified: IpAddr =
+        if target.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
+    let socket = UdpSocket::bind(SocketAddr::new(unspecified, 0)).ok()?;
+    socket.connect(SocketAddr::new(target, ANY_PORT)).ok()?;
+    Some(socket.local_addr().ok()?.ip())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const PRIVATE: &str = "https://127.20.0.1:2379";
+    const PUBLIC: &str = "https://127.0.0.1:32000";
+
+    /// `allowed` is the network that the public address is open to, if there is one.
+    fn addresses(private: &str, allowed: Option<&str>, is_on_server: bool) -> Addresses {
+        let instance = Etcd { instance_id: "etcd-a".into(), endpoint: Some(private.into()), ..Default::default() };
+        let internet = DescribeEtcdInternetResponse {
+            open: allowed.is_some(),
+            endpoint: Some(PUBLIC.into()),
+            allowed_networks: allowed.map(|network| vec![network.to_owned()]),
+            ..Default::default()
+        };
+        Addresses::new(&instance, Some(&internet), is_on_server)
+    }
+
+    #[test]
+    fn remote_caller_gets_the_public_address_once_it_is_open() {
+        let remote = addresses(PRIVATE, Some("10.0.0.0/8"), false);
+        assert_eq!(remote.for_connecting(None).unwrap(), PUBLIC);
+        assert_eq!(remote.for_credentials(None).unwrap(), PUBLIC);
+        assert_eq!(remote.for_connecting(Some(Choice::Private)).unwrap(), PRIVATE);
+        let closed = addresses(PRIVATE, None, false);
+        assert_eq!(closed.describe(), format!("{PRIVATE} (reachable only from the server itself)"));
+        let refusal = closed.for_connecting(Some(Choice::Public)).unwrap_err().to_string();
+        assert!(refusal.contains("cetcd internet enable etcd-a --allow"), "{refusal}");
+    }
+
+    #[test]
+    fn routable_private_address_is_preferred() {
+        let private = "https://192.0.2.7:2379";
+        assert_eq!(addresses(private, Some("10.0.0.0/8"), false).reachable(), Some(private));
+    }
+
+    #[test]
+    fn credentials_on_the_server_use_the_public_address_if_allowed() {
+        let admitted = addresses(PRIVATE, Some("127.0.0.0/8"), true);
+        assert_eq!(admitted.for_credentials(None).unwrap(), PUBLIC);
+        assert_eq!(admitted.for_connecting(None).unwrap(), PRIVATE);
+        assert_eq!(addresses(PRIVATE, Some("10.0.0.0/8"), true).for_credentials(None).unwrap(), PRIVATE);
+    }
+
+    #[test]
+    fn next_command_after_creation_works_for_the_caller() {
+        for (allowed, is_on_server, next) in [
+            (None, true, "cetcd ctl etcd-a"),
+            (None, false, "cetcd internet enable etcd-a"),
+            (Some("10.0.0.0/8"), false, "cetcd credentials etcd-a"),
+        ] {
+            let text = addresses(PRIVATE, allowed, is_on_server).after_creation();
+            assert!(text.split_once("Next: ").unwrap().1.contains(next), "{text}");
+        }
+    }
+
+    #[test]
+    fn host_is_found_in_every_form_of_url() {
+        let urls = ["https://[::1]:8379/x", "http://a.example:1", "https://a.example/api:v1", "10.0.0.5:8379"];
+        assert_eq!(urls.map(host), ["::1", "a.example", "a.example", "10.0.0.5"]);
+    }
+}

@@ -1,0 +1,153 @@
+//! Rewrites the API's refusals to name the command's flags instead of the API's parameters.
+
+use clap::{Arg, ArgMatches, Command, CommandFactory, parser::ValueSource};
+
+use super::{Arguments, client::Error};
+
+/// The IDs of the arguments that can set a parameter, unless the ID is simply the parameter's name in snake case. The first
+/// one that the command has is used.
+const ARGUMENTS: [(&str, &[&str]); 27] = [
+    ("AccountIds", &["accounts"]),
+    ("AllowedNetworks", &["allow"]),
+    ("AutoCompactionRetention", &["keep_history"]),
+    ("BackupInterval", &["interval"]),
+    ("CommonName", &["user"]),
+    ("CosBucketName", &["bucket"]),
+    ("CustomIPs", &["custom_ips"]),
+    ("DataRetention", &["retention"]),
+    ("DurationSeconds", &["duration"]),
+    ("EtcdVersion", &["version"]),
+    ("GrafanaUserName", &["grafana_user"]),
+    ("MaintenanceWindow", &["window"]),
+    ("MaxBackupCount", &["keep"]),
+    ("Mem", &["memory"]),
+    ("NewInstance", &["new"]),
+    ("NewInstance.Name", &["new"]),
+    ("NewInstance.Region", &["into_region"]),
+    ("OverlapSeconds", &["overlap"]),
+    ("Period", &["months"]),
+    ("RoleSessionName", &["session"]),
+    ("Seconds", &["time"]),
+    ("SerialNumber", &["serial"]),
+    ("ServiceSubnetId", &["service_subnet", "subnets"]),
+    ("SnapshotName", &["name"]),
+    ("SnapshotPolicyName", &["name"]),
+    ("SubnetIds", &["subnets"]),
+    ("VpcId", &["vpc"]),
+];
+
+/// Users of these commands write the API's parameters themselves.
+const VERBATIM: [&str; 3] = ["api", "apply", "diff"];
+
+/// If `error` is a refusal, replaces the parameters in its message with the arguments of the command in `matches`.
+pub fn name_flags(error: &mut anyhow::Error, matches: &ArgMatches) {
+    if let Some(Error::Refused { message, .. }) = error.downcast_mut() {
+        *message = reword(message, matches);
+    }
+}
+
+/// The API puts the names of parameters in backticks, in both languages.
+fn reword(message: &str, mut matches: &ArgMatches) -> String {
+    if matches.subcommand_name().is_some_and(|name| VERBATIM.contains(&name)) {
+        return message.to_owned();
+    }
+    let root = Arguments::command();
+    let mut command = &root;
+    while let Some((name, below)) = matches.subcommand() {
+        let Some(subcommand) = command.find_subcommand(name) else { break };
+        (command, matches) = (subcommand, below);
+    }
+    let part = |(index, text): (usize, &str)| {
+        let argument = if index % 2 == 1 { argument_for(text, command, matches) } else { None };
+        argument.map_or_else(|| text.to_owned(), spelling)
+    };
+    message.split('`').enumerate().map(part).collect::<Vec<_>>().join("`")
+}
+
+/// The argument that sets the parameter at `path`, such as `NewInstance.SubnetIds.0`.
+fn argument_for<'a>(path: &str, command: &'a Command, matches: &ArgMatches) -> Option<&'a Arg> {
+    // Values are in backticks too.
+    let values = command.get_arguments().filter_map(|argument| matches.get_raw(argument.get_id().as_str()));
+    if values.flatten().any(|value| value == path) {
+        return None;
+    }
+    let name = path.rsplit('.').find(|part| part.parse::<usize>().is_err())?;
+    if !name.starts_with(|letter: char| letter.is_ascii_uppercase()) {
+        return None;
+    }
+    let find = |id: &str| command.get_arguments().find(|argument| argument.get_id() == id);
+    let listed = |parameter: &str| ARGUMENTS.iter().find(|(known, _)| *known == parameter);
+    let argument = match listed(path).or_else(|| listed(name)) {
+        Some((_, ids)) => ids.iter().copied().find_map(find),
+        None => find(&snake_case(name)),
+    }?;
+    // Beside `--json`, a parameter whose flag was not typed may come from the JSON.
+    let is_typed = |argument: &Arg| matches.value_source(argument.get_id().as_str()) == Some(ValueSource::CommandLine);
+    (is_typed(argument) || !find("json").is_some_and(is_typed)).then_some(argument)
+}
+
+fn snake_case(name: &str) -> String {
+    let mut snake = String::new();
+    for letter in name.chars() {
+        if letter.is_ascii_uppercase() && !snake.is_empty() {
+            snake.push('_');
+        }
+        snake.push(letter.to_ascii_lowercase());
+    }
+    snake
+}
+
+/// An argument as the help shows it: `--disk-size`, or `SIZE` for a positional one.
+fn spelling(argument: &Arg) -> String {
+    argument.get_long().map_or_else(|| argument.get_id().as_str().to_uppercase(), |long| format!("--{long}"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn reworded(line: &str, message: &str) -> String {
+        reword(message, &Arguments::command().try_get_matches_from(line.split(' ')).unwrap())
+    }
+
+    #[test]
+    fn parameters_become_the_arguments_of_the_command() {
+        for (line, parameter, argument) in [
+            ("cetcd create a --size 2", "Size", "--size"),
+            ("cetcd scale a 2", "Size", "SIZE"),
+            ("cetcd create a --subnet x", "SubnetIds.0", "--subnet"),
+            ("cetcd settings a --heartbeat-interval 900", "ElectionTimeout", "--election-timeout"),
+            ("cetcd snapshot restore a b --new c", "NewInstance.Name", "--new"),
+            ("cetcd restore a b --new c --vpc x", "NewInstance.VpcId", "--vpc"),
+            ("cetcd policy create a b --keep 0", "BackupSettings.MaxBackupCount", "--keep"),
+            ("cetcd create a --size 2 --json {}", "Size", "--size"),
+        ] {
+            assert_eq!(reworded(line, &format!("Size `{parameter}` x")), format!("Size `{argument}` x"), "{line}");
+        }
+    }
+
+    #[test]
+    fn values_and_parameters_without_a_flag_are_unchanged() {
+        for (line, message) in [
+            ("cetcd create Size", "The name `Size` is taken."),
+            ("cetcd create a", "The value `size` of `ChargeType` is not `valid"),
+            ("cetcd create a --json {}", "`Size` is not valid."),
+            ("cetcd api call X", "`Action` is not valid."),
+        ] {
+            assert_eq!(reworded(line, message), message, "{line}");
+        }
+    }
+
+    #[test]
+    fn every_listed_parameter_and_argument_exists() {
+        fn has_argument(command: &Command, id: &str) -> bool {
+            command.get_arguments().any(|argument| argument.get_id() == id)
+                || command.get_subcommands().any(|below| has_argument(below, id))
+        }
+        let (command, schema) = (Arguments::command(), cetcd_api::schema_of_all().to_string());
+        for (path, ids) in ARGUMENTS {
+            assert!(path.split('.').all(|name| schema.contains(&format!("\"{name}\""))), "{path}");
+            assert!(ids.iter().all(|id| has_argument(&command, id)), "{path}: {ids:?}");
+        }
+    }
+}
