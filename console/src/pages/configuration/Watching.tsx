@@ -2,6 +2,7 @@
 
 import { useState } from 'react'
 import { useSubnets } from '../../api/subnets'
+import { Prose } from '../../ui/Prose'
 import { useT } from '../../i18n'
 import { NONE, toMonitorSettings, UNWATCHED } from '../prometheus'
 import { PrometheusChoice, usePrometheus } from '../PrometheusChoice'
@@ -18,7 +19,11 @@ export function Watching({ instance }: State) {
     <Setting
       title={t('watching.title')}
       value={known.isLoading && known.errorUpdateCount === 0 ? t('common.loading') : state}
-      note={watching && `${t('watching.reads', { read: watching.Read, members: watching.Members })} ${watching.Reason ?? ''}`}
+      note={
+        watching && (
+          <Prose text={`${t('watching.reads', { read: watching.Read, members: watching.Members })} ${watching.Reason ?? ''}`} />
+        )
+      }
       editor={<WatchingEditor vpc={instance.VpcId} current={watching?.by ?? NONE} />}
     />
   )
