@@ -4,7 +4,18 @@
 //! equals that of a clean file or the error names the cause.
 
 mod encoding;
+mod environment;
+pub mod limits;
+mod pem;
 mod source;
+mod syntax;
+mod toml;
+mod value;
 
 pub use encoding::decode;
-pub use source::{TextError, read, read_from};
+pub use environment::{AssignmentError, Environment};
+pub use pem::read_pem;
+pub use source::{TextError, read, read_from, read_line_from};
+pub use syntax::{describe, explain_syntax};
+pub use toml::read_toml;
+pub use value::{PathError, is_invisible, keyword, list, path, reveal, trim};

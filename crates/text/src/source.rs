@@ -1,7 +1,7 @@
 //! Reads text of a bounded size from a file or a stream.
 
 use std::fs::File;
-use std::io::{self, Read};
+use std::io::{self, BufRead, BufReader, Read};
 use std::path::Path;
 
 use crate::decode;
@@ -32,11 +32,20 @@ pub enum TextError {
         /// Counted from 1.
         line: usize,
     },
+    /// A certificate or key is in a binary format instead of PEM.
+    #[error("it is binary (DER or PKCS #12), not PEM. Convert it, for example with `openssl x509 -inform der`")]
+    Der,
     /// The input has more bytes than its limit.
     #[error("it is larger than the limit of {}", size(*.limit))]
     TooLarge {
         /// In bytes.
         limit: u64,
+    },
+    /// A TOML file is nested too deeply.
+    #[error("line {line}: nesting exceeds the limit of {} levels", crate::limits::TOML_DEPTH)]
+    TooDeep {
+        /// Counted from 1.
+        line: usize,
     },
     /// Opening or reading failed.
     #[error("{0}")]
@@ -61,7 +70,7 @@ impl TextError {
         }
     }
 
-    fn named(self, name: &str) -> Self {
+    pub(crate) fn named(self, name: &str) -> Self {
         Self::Named { name: name.to_owned(), cause: Box::new(self) }
     }
 }
@@ -76,20 +85,32 @@ fn size(bytes: u64) -> String {
 
 /// Reads and [decodes](decode) a file of at most `limit` bytes. Errors name the file.
 pub fn read(path: &Path, limit: u64) -> Result<String, TextError> {
-    let name = path.display().to_string();
-    let file = File::open(path).map_err(|error| TextError::Io(error).named(&name))?;
-    read_from(file, &name, limit)
+    decode(&read_bytes(path, limit)?).map_err(|error| error.named(&path.display().to_string()))
 }
 
 /// Reads and [decodes](decode) at most `limit` bytes from a stream. Errors call it `name`, such as "standard input".
 pub fn read_from(reader: impl Read, name: &str, limit: u64) -> Result<String, TextError> {
+    bounded(reader, limit).and_then(|bytes| decode(&bytes)).map_err(|error| error.named(name))
+}
+
+/// Like [`read_from`], but stops waiting after the first line, because a terminal or a pipe may stay open. Further lines
+/// that arrived with the first are returned too.
+pub fn read_line_from(reader: impl Read, name: &str, limit: u64) -> Result<String, TextError> {
+    let (mut reader, mut bytes) = (BufReader::new(reader.take(limit.saturating_add(1))), Vec::new());
+    reader.read_until(b'\n', &mut bytes).map_err(|error| TextError::Io(error).named(name))?;
+    // In UTF-16, the byte of a line feed is only half of a character.
+    read_from(bytes.as_slice().chain(reader.buffer()), name, limit)
+}
+
+pub(crate) fn read_bytes(path: &Path, limit: u64) -> Result<Vec<u8>, TextError> {
+    let bytes = File::open(path).map_err(TextError::Io).and_then(|file| bounded(file, limit));
+    bytes.map_err(|error| error.named(&path.display().to_string()))
+}
+
+fn bounded(reader: impl Read, limit: u64) -> Result<Vec<u8>, TextError> {
     let mut bytes = Vec::new();
-    match reader.take(limit.saturating_add(1)).read_to_end(&mut bytes) {
-        Ok(count) if count as u64 > limit => Err(TextError::TooLarge { limit }),
-        Ok(_) => decode(&bytes),
-        Err(error) => Err(TextError::Io(error)),
-    }
-    .map_err(|error| error.named(name))
+    let count = reader.take(limit.saturating_add(1)).read_to_end(&mut bytes).map_err(TextError::Io)?;
+    if count as u64 > limit { Err(TextError::TooLarge { limit }) } else { Ok(bytes) }
 }
 
 #[cfg(test)]
@@ -106,6 +127,15 @@ mod tests {
                 format!("cannot read standard input: it is larger than the limit of {shown}")
             );
         }
+    }
+
+    #[test]
+    fn reading_a_line_does_not_wait_for_the_end() {
+        // The first byte of 上 in UTF-16LE is that of a line feed.
+        for line in ["a上\r\n".as_bytes(), b"\xff\xfea\0\x0a\x4e\r\0\n\0"] {
+            assert_eq!(read_line_from(line.chain(io::repeat(b'x')), "x", 100).unwrap(), "a上\n");
+        }
+        assert!(read_line_from(io::repeat(b'x'), "x", 100).unwrap_err().to_string().ends_with("100 bytes"));
     }
 
     #[test]
