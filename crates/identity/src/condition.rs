@@ -9,6 +9,7 @@ use crate::Error;
 use crate::json::{Json, Object};
 use crate::pattern::Pattern;
 use crate::policy::texts;
+use crate::resource::is_misspelt_region;
 
 /// What conditions can ask of a request.
 #[derive(Debug, Clone, Copy)]
@@ -196,6 +197,19 @@ impl Condition {
     /// Whether it says which subject of a provider is meant, and not which is not.
     pub(crate) fn names_subject(&self) -> bool {
         self.holds_where && matches!(self.test, Test::Login(SUBJECT, ..))
+    }
+
+    /// Refuses a region that cannot match as it is written. `index` is that of the statement.
+    pub(crate) fn check(&self, index: usize) -> Result<(), Error> {
+        let Test::Region(comparison, wanted) = &self.test else { return Ok(()) };
+        let fits = |pattern: &Pattern, region: &str| comparison.fits(std::slice::from_ref(pattern), region);
+        match wanted.iter().find(|region| is_misspelt_region(region, fits)) {
+            Some(region) => Err(Error::Misspelt {
+                place: format!("statement[{index}].condition"),
+                value: region.as_str().to_owned(),
+            }),
+            None => Ok(()),
+        }
     }
 
     pub(crate) fn holds(&self, facts: &Facts<'_>, login: Option<&Login<'_>>) -> bool {

@@ -60,6 +60,20 @@ pub enum Error {
         /// The resource.
         resource: String,
     },
+    /// A resource whose last part matches no possible ID, such as the name of an instance.
+    NotAnId {
+        /// The place.
+        place: String,
+        /// The resource.
+        resource: String,
+    },
+    /// A value that cannot match because of its letter case or stray characters.
+    Misspelt {
+        /// The place.
+        place: String,
+        /// The value.
+        value: String,
+    },
     /// A resource of another account.
     OtherAccount {
         /// The account that the policy belongs to.
@@ -70,7 +84,7 @@ pub enum Error {
 }
 
 fn echo(text: &str) -> String {
-    text.chars().filter(|c| !c.is_control()).take(ECHO).collect()
+    cetcd_text::reveal(&text.chars().take(ECHO).collect::<String>())
 }
 
 impl Error {
@@ -103,6 +117,14 @@ impl Error {
                 "`{}` in `{place}` of the policy document is not a valid resource. Use `*` or a name such as `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234`. The region and account may be empty, and `*` is a wildcard.",
                 echo(resource)
             ),
+            Self::NotAnId { place, resource } => format!(
+                "`{}` in `{place}` of the policy document can never match. A resource names an instance by its ID, not by its name, as in `qcs::cetcd:::instance/etcd-abcd1234` or `qcs::cetcd:::prometheus/prom-abcd1234`. Look up the ID with `cetcd list`.",
+                echo(resource)
+            ),
+            Self::Misspelt { place, value } => format!(
+                "`{}` in `{place}` of the policy document can never match. Check its letter case, and remove spaces and invisible characters.",
+                echo(value)
+            ),
             Self::OtherAccount { account, resource } => format!(
                 "`{}` belongs to another account, so the policy would have no effect on it. Use `uin/{account}`, or leave the account empty.",
                 echo(resource)
@@ -132,6 +154,14 @@ impl Error {
             Self::Resource { place, resource } => format!(
                 "策略文档 `{place}` 中的 `{}` 不是有效资源。请写作 `*`，或形如 `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234` 的六段式描述，其中地域和账号可留空，`*` 为通配符。",
                 echo(resource)
+            ),
+            Self::NotAnId { place, resource } => format!(
+                "策略文档 `{place}` 中的 `{}` 无法匹配任何资源。资源须用实例 ID 而非名称指定，如 `qcs::cetcd:::instance/etcd-abcd1234` 或 `qcs::cetcd:::prometheus/prom-abcd1234`。可通过 `cetcd list` 查看实例 ID。",
+                echo(resource)
+            ),
+            Self::Misspelt { place, value } => format!(
+                "策略文档 `{place}` 中的 `{}` 永远不会匹配。请检查大小写，并删除空格和不可见字符。",
+                echo(value)
             ),
             Self::OtherAccount { account, resource } => {
                 format!("`{}` 属于其他账号，策略对其无效。请写作 `uin/{account}`，或将账号留空。", echo(resource))

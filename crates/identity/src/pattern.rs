@@ -25,6 +25,25 @@ impl Pattern {
         }
         text.ends_with(tail)
     }
+
+    /// Returns true if the pattern matches some ID that consists of `prefix` and eight of a-z0-9.
+    pub(crate) fn can_match_id(&self, prefix: &str) -> bool {
+        let length = prefix.len() + 8;
+        let fits = |at: usize, byte: u8| match prefix.as_bytes().get(at) {
+            Some(expected) => *expected == byte,
+            None => byte.is_ascii_lowercase() || byte.is_ascii_digit(),
+        };
+        // The possible lengths of the part of the ID that is matched so far, in ascending order.
+        let mut matched = vec![0];
+        for byte in self.0.bytes() {
+            let Some(&shortest) = matched.first() else { return false };
+            matched = match byte {
+                b'*' => (shortest..=length).collect(),
+                _ => matched.into_iter().filter(|&at| at < length && fits(at, byte)).map(|at| at + 1).collect(),
+            };
+        }
+        matched.contains(&length)
+    }
 }
 
 #[cfg(test)]

@@ -78,6 +78,10 @@ impl Policy {
             if let Some((name, _)) = statement.resources.iter().find(|(_, resources)| !resources.may_be_of(account)) {
                 return Err(Error::OtherAccount { account: account.to_owned(), resource: name.clone() });
             }
+            for (name, resources) in &statement.resources {
+                resources.check(format!("statement[{index}].resource"), name)?;
+            }
+            statement.conditions.iter().try_for_each(|condition| condition.check(index))?;
         }
         Ok(())
     }
@@ -114,8 +118,9 @@ pub(crate) fn statements(document: &str) -> Result<Vec<(String, Object)>, Error>
     if document.len() > MAX_DOCUMENT_BYTES {
         return Err(Error::TooLong { most: MAX_DOCUMENT_BYTES });
     }
-    let object: Object =
-        serde_json::from_str(document).map_err(|error| Error::NotJson { reason: error.to_string() })?;
+    let object: Object = serde_json::from_str(document).map_err(|error| Error::NotJson {
+        reason: cetcd_text::explain_syntax(&error.to_string(), document, error.line()),
+    })?;
     let [version, statements] = members("", object, ["version", "statement"])?;
     match version {
         Some(Json::Text(version)) if version == VERSION => {}
@@ -252,6 +257,51 @@ mod tests {
         assert!(matches!(text, Error::Resource { .. }));
         let other = r#""effect":"allow","action":"*","resource":"qcs::cetcd::uin/100000000002:*""#;
         assert!(matches!(refused(&statement(other)), Error::OtherAccount { .. }));
+    }
+
+    fn deny(resource: &str) -> String {
+        statement(&format!(r#""effect":"deny","action":"*","resource":"qcs::{resource}""#))
+    }
+
+    #[test]
+    fn resource_that_matches_no_id_loads_but_cannot_be_written() {
+        for path in ["orders", "orders-*", "etcd-abcd123", "etcd-abcd12345*", "etcd-ABCD1234", "*/*", "prom-abcd1234"] {
+            let document = deny(&format!("cetcd:::instance/{path}"));
+            assert!(Policy::parse(&document).is_ok());
+            assert!(matches!(refused(&document), Error::NotAnId { .. }), "{path}");
+        }
+        assert!(matches!(refused(&deny("cam:::instance/*")), Error::NotAnId { .. }));
+    }
+
+    #[test]
+    fn patterns_that_match_some_id_are_accepted() {
+        for resource in [
+            "cetcd:::instance/etcd-abcd1234",
+            "cetcd:ap-*::instance/etcd-a*4",
+            "cetcd:on-premises::instance/*1234",
+            "*:::instance/e*-*",
+            "cetcd:::prometheus/prom-abcd1234*",
+            "cam:::*",
+        ] {
+            assert_eq!(Policy::parse(&deny(resource)).unwrap().check("100000000001"), Ok(()), "{resource}");
+        }
+    }
+
+    #[test]
+    fn stray_spaces_and_region_case_are_refused() {
+        let condition = r#""condition":{"string_equal":{"qcs:request_region":"AP-Guangzhou"}}"#;
+        for document in [
+            deny("cetcd:::instance/etcd-abcd1234\u{200b}"),
+            deny("cetcd:AP-Guangzhou::*"),
+            statement(&format!(r#""effect":"deny","action":"*","resource":"*",{condition}"#)),
+        ] {
+            assert!(matches!(refused(&document), Error::Misspelt { .. }), "{document}");
+        }
+    }
+
+    #[test]
+    fn byte_order_mark_sent_through_the_api_is_named() {
+        assert!(refused("\u{feff}{}").to_string().contains("a byte-order mark"));
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use crate::Error;
 use crate::pattern::Pattern;
 
 /// The kinds of resources that a policy can name, each with the `/` that its IDs follow.
@@ -84,6 +85,21 @@ impl Resources {
         }
     }
 
+    /// Refuses a resource, written as `name` at `place`, that no request can match.
+    pub(crate) fn check(&self, place: String, name: &str) -> Result<(), Error> {
+        let Self::Named { service, region, path, .. } = self else { return Ok(()) };
+        let has_ids = ["instance/etcd-", "prometheus/prom-"].iter().any(|prefix| path.can_match_id(prefix));
+        if name.contains(|character| character == ' ' || cetcd_text::is_invisible(character))
+            || is_misspelt_region(region, Pattern::matches)
+        {
+            Err(Error::Misspelt { place, value: name.to_owned() })
+        } else if path.as_str() == "*" || (has_ids && service.matches("cetcd")) {
+            Ok(())
+        } else {
+            Err(Error::NotAnId { place, resource: name.to_owned() })
+        }
+    }
+
     /// Whether a resource of `account` can be meant.
     pub(crate) fn may_be_of(&self, account: &str) -> bool {
         match self {
@@ -91,6 +107,13 @@ impl Resources {
             Self::Named { account: pattern, .. } => pattern.matches(&format!("uin/{account}")),
         }
     }
+}
+
+/// Returns true if `written` fits a public region only after its case and spaces are corrected. Other unknown regions
+/// are accepted, because the settings may define them.
+pub(crate) fn is_misspelt_region(written: &Pattern, fits: impl Fn(&Pattern, &str) -> bool) -> bool {
+    let is_known = |pattern: &Pattern| cetcd_api::REGIONS.iter().any(|region| fits(pattern, region));
+    !is_known(written) && is_known(&Pattern::new(&cetcd_text::keyword(written.as_str())))
 }
 
 #[cfg(test)]

@@ -49,6 +49,24 @@ impl Trust {
         Ok(Self { statements: statements(document)?.into_iter().map(read).collect::<Result<_, _>>()? })
     }
 
+    /// Refuses values that can never match. Only a document that is being written is checked, so stored ones still load.
+    pub fn check(&self) -> Result<(), Error> {
+        for (index, statement) in self.statements.iter().enumerate() {
+            for principal in &statement.principals {
+                if let Principal::Provider(name) = principal
+                    && cetcd_text::trim(name) != name
+                {
+                    return Err(Error::Misspelt {
+                        place: format!("statement[{index}].principal"),
+                        value: name.clone(),
+                    });
+                }
+            }
+            statement.conditions.iter().try_for_each(|condition| condition.check(index))?;
+        }
+        Ok(())
+    }
+
     /// Whether a user of an account may take on the role, as far as the role is concerned. A deny wins.
     pub fn trusts(&self, account: &str, user: &str, facts: &Facts<'_>) -> bool {
         let is_meant = |principal: &Principal| match principal {
@@ -167,6 +185,17 @@ mod tests {
 
     fn of(effect: &str, principal: &str) -> String {
         format!(r#"{{"effect":"{effect}","action":"name/sts:AssumeRole","principal":{{"qcs":"{principal}"}}}}"#)
+    }
+
+    #[test]
+    fn provider_with_a_stray_space_is_refused_on_write() {
+        let check = |provider: &str| {
+            let principal = format!(r#"{{"federated":"qcs::cam::uin/1:oidc-provider/{provider}"}}"#);
+            let statement = format!(r#"{{"effect":"deny","action":"{LOGIN_ACTION}","principal":{principal}}}"#);
+            Trust::parse(&format!(r#"{{"version":"2.0","statement":{statement}}}"#)).unwrap().check()
+        };
+        assert_eq!(check("github"), Ok(()));
+        assert!(check("github\u{a0}").unwrap_err().to_string().contains("`github<U+00A0>`"));
     }
 
     #[test]

@@ -81,7 +81,7 @@ pub async fn create(
     new: &NewRole<'_>,
     now: Timestamp,
 ) -> Result<u64, Error> {
-    Trust::parse(new.trust)?;
+    Trust::parse(new.trust)?.check()?;
     attempt(|| async {
         let alone = alone(store, account).await?;
         let others = list(store, account).await?;
@@ -128,7 +128,7 @@ pub async fn set_trust(
     trust: &str,
     now: Timestamp,
 ) -> Result<(), Error> {
-    Trust::parse(trust)?;
+    Trust::parse(trust)?.check()?;
     change_role(store, account, which, |role| {
         trust.clone_into(&mut role.trust);
         role.updated_at = now;
