@@ -1,8 +1,6 @@
 //! `cetcd api`: the contract and the generic call.
 
-use std::io::Read;
-
-use anyhow::{Context, Result, bail};
+use anyhow::Result;
 use cetcd_api::Product;
 use clap::Subcommand;
 use serde_json::{Value, json};
@@ -52,7 +50,7 @@ pub fn run(global: &Global, api: Api) -> Result<()> {
 }
 
 fn product(name: &str) -> Result<Product, String> {
-    let found = Product::ALL.iter().find(|product| product.name() == name);
+    let found = Product::ALL.iter().find(|product| product.name() == cetcd_text::keyword(name));
     found.copied().ok_or_else(|| "expected cetcd, cam or sts".to_owned())
 }
 
@@ -70,17 +68,7 @@ fn actions(service: Product, format: Format) -> Result<()> {
 }
 
 fn call(global: &Global, action: &str, json: &str) -> Result<()> {
-    let text = if json == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).context("cannot read standard input")?;
-        text
-    } else {
-        json.to_owned()
-    };
-    let parameters: Value = serde_json::from_str(&text).context("the parameters are not valid JSON")?;
-    let Value::Object(parameters) = parameters else {
-        bail!("the parameters must be a JSON object, for example '{{\"InstanceId\":\"etcd-abcd1234\"}}'");
-    };
+    let parameters = super::parameters::read(json)?;
     let answer = Client::open(global)?.call_raw(action, parameters)?;
     print_data(if global.output == Format::Yaml { Format::Yaml } else { Format::Json }, &answer)
 }

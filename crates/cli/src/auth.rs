@@ -14,6 +14,7 @@ use super::{
     change::{Wait, change},
     client::Client,
     output::{Format, inform},
+    password::{new_from_stdin, new_from_variable},
 };
 
 /// Where the password is read from before anybody is asked.
@@ -100,21 +101,10 @@ pub fn run(client: &Client, auth: &Auth, format: Format) -> Result<()> {
 /// The password of root; `None` where none was given.
 fn read(source: &Source, prompt: &str) -> Result<Option<SecretString>> {
     if source.password_stdin {
-        return from_stdin().map(Some);
+        return new_from_stdin().map(Some);
     }
-    let given = std::env::var(VARIABLE).ok().filter(|password| !password.is_empty());
+    let given = new_from_variable(VARIABLE)?;
     given.map_or_else(|| from_terminal(prompt), |password| Ok(Some(password.into())))
-}
-
-/// The first line of standard input.
-fn from_stdin() -> Result<SecretString> {
-    let mut line = String::new();
-    std::io::stdin().read_line(&mut line).context("cannot read the password from standard input")?;
-    let password = line.trim_end_matches(['\r', '\n']);
-    if password.is_empty() {
-        bail!("standard input contains no password");
-    }
-    Ok(password.into())
 }
 
 /// What is typed, twice; `None` where nothing is, or there is no terminal.

@@ -2,7 +2,6 @@
 
 use std::{
     collections::HashMap,
-    fs,
     sync::{
         Mutex, MutexGuard, PoisonError,
         atomic::{AtomicBool, Ordering},
@@ -46,8 +45,8 @@ impl Client {
         };
         let open = |ca: Option<&[u8]>| cetcd_client::Client::new(&context.endpoint, ca, key, &context.region);
         let mut api = if let Some(path) = &context.ca_file {
-            let pem = fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
-            open(Some(&pem)).with_context(|| format!("cannot use {} as --ca-file", path.display()))?
+            let pem = cetcd_text::read_pem(path)?;
+            open(Some(pem.as_bytes())).with_context(|| format!("cannot use {} as --ca-file", path.display()))?
         } else {
             open(None)?
         };

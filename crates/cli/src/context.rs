@@ -2,7 +2,7 @@
 
 use std::{
     collections::BTreeMap,
-    env, fs, io,
+    env,
     path::{Path, PathBuf},
 };
 
@@ -10,6 +10,7 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use cetcd_api::actions::GetCallerIdentityRequest;
 use cetcd_host::files::{private_dir, write_private};
 use cetcd_store::state::CREDENTIALS_FILE;
+use cetcd_text::{Environment, TextError, limits, trim};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -68,7 +69,7 @@ struct Saved {
 }
 
 fn variable(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
+    env::var(name).ok().map(|value| trim(&value).to_owned()).filter(|value| !value.is_empty())
 }
 
 impl Saved {
@@ -79,12 +80,17 @@ impl Saved {
 
     fn read() -> Result<Self> {
         let Some(path) = Self::path() else { return Ok(Self::default()) };
-        let text = match fs::read_to_string(&path) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Self::default()),
-            read => read.with_context(|| format!("cannot read {}", path.display()))?,
+        let text = match cetcd_text::read_toml(&path) {
+            Err(error) if error.is_not_found() => return Ok(Self::default()),
+            read => read?,
         };
         // The parser would quote the line, which may hold a key.
-        toml::from_str(&text).map_err(|_| anyhow!("{} is invalid. Correct or delete it", path.display()))
+        toml::from_str(&text).map_err(|error| {
+            let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
+            let line = before.matches('\n').count() + 1;
+            let place = cetcd_text::explain_syntax(&format!("line {line}"), &text, line);
+            anyhow!("{} is invalid ({place}). Correct or delete it", path.display())
+        })
     }
 
     fn write(&self) -> Result<()> {
@@ -114,40 +120,62 @@ impl Context {
     /// By flags and environment first, then by the data directory.
     fn unnamed(global: &Global) -> Result<Self> {
         let dir = global.data_dir();
-        let file = read_env(&dir.join(CREDENTIALS_FILE));
-        let named = |name: &str| variable(name).or_else(|| file.get(name).cloned());
-        let (Some(secret_id), Some(secret_key)) = (named("TENCENTCLOUD_SECRET_ID"), named("TENCENTCLOUD_SECRET_KEY"))
-        else {
-            bail!(
-                "no key pair found: {} has no {CREDENTIALS_FILE}. Set TENCENTCLOUD_SECRET_ID and \
-                 TENCENTCLOUD_SECRET_KEY, or pass the service's data directory with --data-dir",
-                dir.display()
-            );
+        let path = dir.join(CREDENTIALS_FILE);
+        // The file need not be readable if the environment has the key pair.
+        let file = read_env(&path);
+        let named = |name: &str| -> Result<Option<String>> {
+            let value = match (variable(name), &file) {
+                (None, Ok(file)) => {
+                    let value = file.get(name).with_context(|| format!("cannot use {}", path.display()))?;
+                    value.map(trim).filter(|value| !value.is_empty()).map(str::to_owned)
+                }
+                (value, _) => value,
+            };
+            if let Some(character) = value.iter().flat_map(|value| value.chars()).find_map(cetcd_text::describe) {
+                bail!("{name} contains {character}. Correct it in the environment or in {}", path.display());
+            }
+            Ok(value)
         };
+        let required = |name: &str| -> Result<String> {
+            named(name)?.with_context(|| {
+                let cause = match &file {
+                    Ok(_) => format!("{} does not set {name}", path.display()),
+                    Err(error) if error.is_not_found() => format!("{} has no {CREDENTIALS_FILE}", dir.display()),
+                    Err(error) => error.to_string(),
+                };
+                format!(
+                    "no key pair found: {cause}. Set TENCENTCLOUD_SECRET_ID and TENCENTCLOUD_SECRET_KEY, or pass the \
+                     service's data directory with --data-dir"
+                )
+            })
+        };
+        let (secret_id, secret_key) = (required("TENCENTCLOUD_SECRET_ID")?, required("TENCENTCLOUD_SECRET_KEY")?);
         let endpoint = match &global.endpoint {
             Some(endpoint) => endpoint.clone(),
-            None => fs::read_to_string(dir.join(ADDRESS_FILE)).unwrap_or_else(|_| "http://127.0.0.1:8379".to_owned()),
+            None => cetcd_text::read(&dir.join(ADDRESS_FILE), limits::ENVIRONMENT)
+                .unwrap_or_else(|_| "http://127.0.0.1:8379".to_owned()),
         };
         let endpoint = endpoint.trim().trim_end_matches('/').to_owned();
         let endpoint = if endpoint.contains("://") { endpoint } else { format!("http://{endpoint}") };
-        let region = global.region.clone().or_else(|| named("TENCENTCLOUD_REGION")).unwrap_or_default();
+        let region = match &global.region {
+            Some(region) => region.clone(),
+            None => named("TENCENTCLOUD_REGION")?.unwrap_or_default(),
+        };
         let ca_file = global.ca_file.clone().or_else(|| Some(dir.join("tls/ca.crt")).filter(|path| path.exists()));
         // The data directory's key is long-term, also when a shell has exported it. The API refuses it with a token.
-        let token = variable("TENCENTCLOUD_TOKEN").filter(|_| file.get("TENCENTCLOUD_SECRET_ID") != Some(&secret_id));
+        let token = variable("TENCENTCLOUD_TOKEN").filter(|_| own_secret_id(&dir).as_ref() != Some(&secret_id));
         Ok(Self { endpoint, region, ca_file, secret_id, secret_key, token })
     }
 }
 
 /// The ID of the key pair that the service wrote to its data directory, if this user can read it.
 pub fn own_secret_id(dir: &Path) -> Option<String> {
-    read_env(&dir.join(CREDENTIALS_FILE)).remove("TENCENTCLOUD_SECRET_ID")
+    let file = read_env(&dir.join(CREDENTIALS_FILE)).ok()?;
+    Some(trim(file.get("TENCENTCLOUD_SECRET_ID").ok()??).to_owned())
 }
 
-/// `NAME=value` lines; nothing where the file is not there.
-fn read_env(path: &Path) -> BTreeMap<String, String> {
-    let text = fs::read_to_string(path).unwrap_or_default();
-    let pairs = text.lines().filter_map(|line| line.split_once('='));
-    pairs.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect()
+fn read_env(path: &Path) -> Result<Environment, TextError> {
+    cetcd_text::read(path, limits::ENVIRONMENT).map(|text| Environment::parse(&text))
 }
 
 /// Runs one of the commands.

@@ -263,8 +263,8 @@ fn certificate(settings: &Settings) -> Result<Found> {
     let Some(path) = &settings.tls.cert else {
         return Ok(Found::Well("`tls.cert` is not set, so the API has no certificate for you to renew".to_owned()));
     };
-    let chain = fs::read(path).with_context(|| format!("cannot read {} (`tls.cert`)", path.display()))?;
-    let validity = cetcd_server::api_certificate::validity(&chain)
+    let chain = cetcd_text::read_pem(path).context("`tls.cert`")?;
+    let validity = cetcd_server::api_certificate::validity(chain.as_bytes())
         .with_context(|| format!("{} (`tls.cert`) is not a PEM certificate", path.display()))?;
     let condition = cetcd_core::expiry::of_api(&path.display().to_string(), validity, jiff::Timestamp::now());
     let (seen, advice) = (condition.reason.english(), "replace the files that `tls.cert` and `tls.key` name");

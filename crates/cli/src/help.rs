@@ -34,7 +34,7 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
 
 /// The command line with its help.
 pub fn command() -> Command {
-    let command = Arguments::command();
+    let command = super::arguments::tolerant(Arguments::command());
     let bold = *command.get_styles().get_header();
     let section = |title: &str, lines: Vec<String>| format!("{bold}{title}:{bold:#}\n{}\n", lines.concat());
     let line = |name: &&str| Some(format!("  {name:13}{}\n", command.find_subcommand(name)?.get_about()?));

@@ -4,6 +4,7 @@ mod access;
 mod accounts;
 mod api;
 mod apply;
+mod arguments;
 mod audit;
 mod auth;
 mod background;
@@ -28,6 +29,8 @@ mod names;
 mod offers;
 mod operate;
 mod output;
+mod parameters;
+mod password;
 mod policy;
 mod prometheus;
 mod recover;
@@ -80,16 +83,16 @@ struct Global {
     #[arg(long, global = true, env = "CETCD_DATA_DIR", value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
     /// URL of the API [default: read from the data directory]
-    #[arg(long, global = true, env = "CETCD_ENDPOINT", value_name = "URL")]
+    #[arg(long, global = true, env = "CETCD_ENDPOINT", value_name = "URL", value_parser = arguments::trimmed)]
     pub endpoint: Option<String>,
     /// Region [default: the region stored with the credentials]
-    #[arg(long, global = true, env = "TENCENTCLOUD_REGION")]
+    #[arg(long, global = true, env = "TENCENTCLOUD_REGION", value_parser = arguments::trimmed)]
     pub region: Option<String>,
     /// PEM file with the CA certificate for verifying an HTTPS API
     #[arg(long, global = true, env = "CETCD_CA_FILE", value_name = "FILE")]
     pub ca_file: Option<PathBuf>,
     /// Context to use, as shown by `cetcd context list`
-    #[arg(long, global = true, env = "CETCD_CONTEXT", value_name = "NAME")]
+    #[arg(long, global = true, env = "CETCD_CONTEXT", value_name = "NAME", value_parser = arguments::trimmed)]
     pub context: Option<String>,
     /// Language of messages from the server
     #[arg(long, global = true, env = "CETCD_LANGUAGE", value_parser = ["en-US", "zh-CN"])]

@@ -75,7 +75,7 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
     match command {
         Policies::List { id } => list(client, id, format),
         Policies::Create(settings) => {
-            let backup_settings = Some(backup_settings(settings, 3600, 24));
+            let backup_settings = Some(backup_settings(settings, 3600, 24)?);
             let (instance_id, snapshot_policy_name) = (settings.id.clone(), settings.name.clone());
             client.call(&CreateEtcdSnapshotPolicyRequest { instance_id, snapshot_policy_name, backup_settings })?;
             retention(client, settings)?;
@@ -87,7 +87,7 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
             client.call(&ModifyEtcdSnapshotPolicyRequest {
                 instance_id: settings.id.clone(),
                 snapshot_policy_name: settings.name.clone(),
-                backup_settings: backup_settings(settings, present.backup_interval, present.max_backup_count),
+                backup_settings: backup_settings(settings, present.backup_interval, present.max_backup_count)?,
             })?;
             retention(client, settings)?;
             inform!("{}: updated policy {}", settings.id, settings.name);
@@ -119,16 +119,16 @@ fn present(client: &Client, settings: &Settings) -> Result<EtcdBackupPolicy> {
 }
 
 /// `interval` and `keep` apply if the options are omitted.
-fn backup_settings(settings: &Settings, interval: u64, keep: u64) -> EtcdBackupSettings {
+fn backup_settings(settings: &Settings, interval: u64, keep: u64) -> Result<EtcdBackupSettings> {
     // The service refuses a number that is out of range.
     let signed = |number: u64| i64::try_from(number).unwrap_or(i64::MAX);
-    EtcdBackupSettings {
+    Ok(EtcdBackupSettings {
         backup_interval: signed(settings.interval.unwrap_or(interval)),
         max_backup_count: signed(settings.keep.unwrap_or(keep)),
         user: settings.user.clone(),
-        password: std::env::var("CETCD_SNAPSHOT_PASSWORD").ok().filter(|_| settings.user.is_some()),
+        password: crate::password::for_snapshots(settings.user.as_deref())?,
         cos_bucket_name: settings.bucket.clone(),
-    }
+    })
 }
 
 fn has_retention(settings: &Settings) -> bool {

@@ -95,7 +95,7 @@ pub fn run(global: &Global, command: &Prometheus) -> Result<()> {
             configure(client, id, existing(prometheus), wait)
         }
         Prometheus::Attach { id, prometheus: None, new, retention, grafana_user, grafana_password_env, wait } => {
-            let password = std::env::var(grafana_password_env).ok().filter(|text| !text.is_empty());
+            let password = crate::password::new_from_variable(grafana_password_env)?;
             let password = password.with_context(|| {
                 format!("set {grafana_password_env} to the password of the Grafana user {grafana_user}")
             })?;

@@ -2,8 +2,6 @@
 
 use std::{
     collections::BTreeSet,
-    fs::File,
-    io::Read,
     path::{Path, PathBuf},
 };
 
@@ -24,8 +22,6 @@ use super::{
     output::{inform, print, text},
     stored::on_the_host,
 };
-
-const MOST_SECRET_BYTES: usize = 4096;
 
 /// Moves snapshots to the configured location.
 #[derive(Debug, clap::Args)]
@@ -71,19 +67,17 @@ fn credentials(wanted: &Move) -> Result<Option<Credentials>> {
     let Some((id, file)) = wanted.from_access_key_id.as_ref().zip(wanted.from_secret_file.as_ref()) else {
         return Ok(None);
     };
-    let secret_access_key = read_secret(file).with_context(|| format!("cannot use {}", file.display()))?.into();
+    let secret_access_key = read_secret(file)?.into();
     Ok(Some(Credentials { access_key_id: id.clone(), secret_access_key, session_token: None }))
 }
 
 fn read_secret(file: &Path) -> Result<String> {
-    let mut bytes = Vec::new();
-    File::open(file)?.take(MOST_SECRET_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-    ensure!(bytes.len() <= MOST_SECRET_BYTES, "it is larger than {MOST_SECRET_BYTES} bytes");
-    let text = std::str::from_utf8(&bytes).ok().context("it must be UTF-8 text")?;
-    let secret = text.trim_start_matches('\u{feff}').trim();
+    let text = cetcd_text::read(file, cetcd_text::limits::SECRET)?;
+    let secret = cetcd_text::trim(&text);
     ensure!(
-        !secret.is_empty() && !secret.contains(char::is_control),
-        "it must be UTF-8 text with only the secret access key, on one line"
+        !secret.is_empty() && !secret.contains(cetcd_text::is_invisible),
+        "{} must contain only the secret access key, on one line and without invisible characters",
+        file.display()
     );
     Ok(secret.to_owned())
 }

@@ -154,7 +154,7 @@ fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
 
 fn take(client: &Client, create: &Create, format: Format) -> Result<()> {
     let (id, name) = (&create.id, &create.name);
-    let password = std::env::var("CETCD_SNAPSHOT_PASSWORD").ok().filter(|_| create.user.is_some());
+    let password = crate::password::for_snapshots(create.user.as_deref())?;
     let began = Instant::now();
     client.call(&CreateEtcdSnapshotRequest {
         instance_id: id.into(),

@@ -37,8 +37,13 @@ pub fn explain(error: clap::Error) -> clap::Error {
 fn message(error: &clap::Error) -> Option<String> {
     let ContextValue::String(argument) = error.get(ContextKind::InvalidArg)? else { return None };
     let ContextValue::String(value) = error.get(ContextKind::InvalidValue)? else { return None };
-    let form = accepted(argument, error.source()?)?;
-    Some(format!("invalid value '{value}' for '{argument}': expected {form}\n\nFor more information, try '--help'.\n"))
+    let problem = match value.chars().find_map(cetcd_text::describe) {
+        Some(character) => format!("it contains {character}"),
+        None if value.trim() != value => "it starts or ends with a space".to_owned(),
+        None => format!("expected {}", accepted(argument, error.source()?)?),
+    };
+    let value = cetcd_text::reveal(value);
+    Some(format!("invalid value '{value}' for '{argument}': {problem}\n\nFor more information, try '--help'.\n"))
 }
 
 fn accepted(argument: &str, cause: &(dyn Error + 'static)) -> Option<String> {
@@ -53,8 +58,6 @@ fn accepted(argument: &str, cause: &(dyn Error + 'static)) -> Option<String> {
         number.unwrap_or(if is_too_large { "a smaller whole number" } else { "a whole number without a sign or unit" })
     } else if cause.is::<jiff::Error>() {
         "a duration in hours, minutes or seconds, such as 30m or 24h"
-    } else if cause.is::<ipnet::AddrParseError>() {
-        "a network in CIDR notation, such as 10.0.0.0/8, 203.0.113.7/32 or 2001:db8::/32"
     } else if cause.is::<std::net::AddrParseError>() && text.contains("socket") {
         "an IP address and a port, such as 127.0.0.1:8379 or [::1]:8379"
     } else if cause.is::<std::net::AddrParseError>() {
@@ -94,6 +97,12 @@ mod tests {
             assert!(refusal.contains(&format!("': expected {form}")), "{line}: {refusal}");
             assert!(!refusal.contains("jiff"), "{line}: {refusal}");
         }
+    }
+
+    #[test]
+    fn invisible_character_in_a_refused_value_is_named() {
+        assert!(refusal("cetcd list --output json\u{a0}").contains("a no-break space (U+00A0)"));
+        assert!(refusal("cetcd resize a 3\r").contains("'3<U+000D>'"));
     }
 
     #[test]

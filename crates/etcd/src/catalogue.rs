@@ -51,7 +51,10 @@ pub fn archive_url(template: &str, version: &EtcdVersion) -> String {
 /// Reads a SHA-256 of 64 hexadecimal digits.
 pub fn parse_sum(text: &str) -> Option<Sum> {
     let mut sum = Sum::default();
-    hex::decode_to_slice(text.trim().trim_start_matches("sha256:"), &mut sum).ok()?;
+    let text = cetcd_text::keyword(text);
+    // `sha256sum` prints the file's name after the digits.
+    let digits = text.trim_start_matches("sha256:").split_whitespace().next()?;
+    hex::decode_to_slice(digits, &mut sum).ok()?;
     Some(sum)
 }
 
@@ -94,6 +97,15 @@ mod tests {
     #![allow(clippy::unwrap_used, missing_docs)]
 
     use super::*;
+
+    #[test]
+    fn checksum_is_read_as_tools_print_it() {
+        let digits = "ab".repeat(32);
+        for text in [format!("SHA256:{}", digits.to_uppercase()), format!("\u{200b}{digits}  etcd.tar.gz\r\n")] {
+            assert_eq!(parse_sum(&text), Some([0xab; 32]), "{text}");
+        }
+        assert_eq!(parse_sum(&digits[2..]), None);
+    }
 
     #[test]
     fn every_line_of_the_sums_is_read_once() {

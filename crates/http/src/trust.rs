@@ -4,7 +4,7 @@
 //! both in a server certificate. So a certificate that is itself in the CA file, byte for byte, needs no chain. Its dates and
 //! its host name are still checked, and the server must still prove that it has the key.
 
-use std::{fs, io, path::Path, sync::Arc};
+use std::{path::Path, sync::Arc};
 
 use rustls::{
     CertificateError, ClientConfig, DigitallySignedStruct, Error, RootCertStore, SignatureScheme,
@@ -29,7 +29,7 @@ pub struct Trust {
 pub enum CaFileError {
     /// The file cannot be read.
     #[error(transparent)]
-    Read(io::Error),
+    Read(cetcd_text::TextError),
     /// A PEM section is malformed.
     #[error("the file is not in PEM format: {0}")]
     NotPem(String),
@@ -54,7 +54,7 @@ impl Trust {
 
     /// Also trusts every certificate in a PEM file.
     pub fn with_ca_file(self, path: &Path) -> Result<Self, CaFileError> {
-        self.with_pem(&fs::read(path).map_err(CaFileError::Read)?)
+        self.with_pem(cetcd_text::read_pem(path).map_err(CaFileError::Read)?.as_bytes())
     }
 
     /// Also trusts every certificate in the content of a PEM file.

@@ -1,6 +1,6 @@
 //! What is known against versions of etcd: what this release carries, and what a later bundle brought.
 
-use std::{fs, io, path::Path};
+use std::path::Path;
 
 use anyhow::Result;
 use cetcd_core::advisory::Advisory;
@@ -25,8 +25,8 @@ pub fn parse(text: &str) -> Result<Vec<Advisory>> {
 pub fn load(versions_dir: &Path) -> Vec<Advisory> {
     let carried = parse(CARRIED).expect("a test reads the carried file");
     let path = versions_dir.join(FILE);
-    let brought = match fs::read_to_string(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => return carried,
+    let brought = match cetcd_text::read_toml(&path) {
+        Err(error) if error.is_not_found() => return carried,
         read => read.map_err(Into::into).and_then(|text| parse(&text)),
     };
     let mut brought = brought.unwrap_or_else(|error| {
@@ -48,7 +48,7 @@ mod tests {
     fn a_file_adds_to_what_the_release_knows_and_a_broken_one_takes_nothing_away() {
         let dir = tempfile::tempdir().unwrap();
         let bad = |text: &str| {
-            fs::write(dir.path().join(FILE), text).unwrap();
+            std::fs::write(dir.path().join(FILE), text).unwrap();
             [5, 6, 40].map(|patch| is_known_bad(&load(dir.path()), &EtcdVersion::new(3, 5, patch)))
         };
         assert_eq!(

@@ -26,7 +26,7 @@ const MOST_BYTES: usize = 64 * 1024;
 
 /// Starts the log on standard error. What is gathered is written when the answer is dropped.
 pub fn start(log: &Log) -> Result<Guard> {
-    let filter = EnvFilter::try_new(&log.level).with_context(|| {
+    let filter = log.filter().and_then(|filter| Ok(EnvFilter::try_new(filter)?)).with_context(|| {
         format!(
             "`log.level` must be a level such as info or debug, or a filter such as info,cetcd=debug (got {:?})",
             log.level

@@ -20,6 +20,7 @@ pub mod record;
 mod recovery;
 mod refusal;
 mod runtime;
+mod spelling;
 mod store;
 #[cfg(test)]
 mod tests;

@@ -161,7 +161,7 @@ impl Task for Renewal {
 }
 
 fn pem(files: Option<&(PathBuf, PathBuf)>, dir: &Path, address: SocketAddr, now: Timestamp) -> Result<Pem> {
-    let read = |path: &Path| fs::read(path).with_context(|| format!("cannot read {}", path.display()));
+    let read = |path: &Path| cetcd_text::read_pem(path).map(String::into_bytes);
     match files {
         Some((cert, key)) => Ok((read(cert)?, read(key)?)),
         None => self_made(dir, address, now),

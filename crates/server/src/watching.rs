@@ -1,7 +1,6 @@
 //! Prometheus for instances: what is offered by the settings, and running it.
 
 use std::{
-    fs,
     net::{IpAddr, SocketAddr},
     path::Path,
     sync::Arc,
@@ -57,7 +56,7 @@ pub fn service(settings: &Settings, dir: &Path, address: SocketAddr, tls: bool) 
         return Ok(Service { url: format!("http://{address}"), ca: None, name: None });
     }
     let ca = settings.tls.cert.clone().unwrap_or_else(|| dir.join("tls").join("ca.crt"));
-    let ca = fs::read_to_string(&ca).with_context(|| format!("cannot read {}", ca.display()))?;
+    let ca = cetcd_text::read_pem(&ca)?;
     let name = other_name(&ca, ip);
     Ok(Service { url: format!("https://{address}"), ca: Some(ca), name })
 }

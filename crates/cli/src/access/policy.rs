@@ -1,12 +1,13 @@
 //! Policies, and which users they are attached to.
 
-use std::{io::Read, path::PathBuf};
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use cetcd_api::actions::{
     AttachUserPolicyRequest, CreatePolicyRequest, DeletePolicyRequest, DetachUserPolicyRequest, GetPolicyRequest,
     ListPoliciesRequest, UpdatePolicyRequest,
 };
+use cetcd_text::limits;
 use clap::Subcommand;
 
 use super::uin;
@@ -90,13 +91,11 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
     }
 }
 
-fn write(client: &Client, name: &str, file: &PathBuf) -> Result<()> {
+fn write(client: &Client, name: &str, file: &Path) -> Result<()> {
     let document = if file.as_os_str() == "-" {
-        let mut text = String::new();
-        std::io::stdin().read_to_string(&mut text).context("cannot read standard input")?;
-        text
+        cetcd_text::read_from(std::io::stdin(), "standard input", limits::POLICY)?
     } else {
-        std::fs::read_to_string(file).with_context(|| format!("cannot read {}", file.display()))?
+        cetcd_text::read(file, limits::POLICY)?
     };
     if let Some(present) = found(client, name)? {
         client.call(&UpdatePolicyRequest {

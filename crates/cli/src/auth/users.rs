@@ -13,7 +13,7 @@ use cetcd_api::{
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 
-use super::{from_stdin, from_terminal};
+use super::{from_terminal, new_from_stdin};
 use crate::{
     client::Client,
     output::{Format, inform, print_all},
@@ -138,7 +138,7 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
         }
         Users::Set { id, name, roles, no_roles, password, password_stdin } => {
             let password = match (password_stdin, password) {
-                (true, _) => Some(from_stdin()?),
+                (true, _) => Some(new_from_stdin()?),
                 (_, true) => {
                     Some(from_terminal(&format!("Password for {name}: "))?.context("no password was entered")?)
                 }

@@ -28,7 +28,8 @@ use cetcd_server::{
 pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>) -> Result<()> {
     let state = state::open_present(dir).await?;
     let store: &dyn Store = &state.store;
-    let credentials = std::fs::read_to_string(dir.join(CREDENTIALS_FILE)).unwrap_or_default();
+    let credentials =
+        cetcd_text::read(&dir.join(CREDENTIALS_FILE), cetcd_text::limits::ENVIRONMENT).unwrap_or_default();
     if !keys::list_keys(store).await?.iter().any(|key| credentials.contains(&key.secret_id)) {
         // The next start writes them.
         write_private(&dir.join(serve::CREDENTIALS_OWED_FILE), b"")?;

@@ -19,6 +19,7 @@ use super::{
     RecoveryPolicy, Settings, check,
     record::Source,
     refusal::plain,
+    spelling::normalize,
     variables::{self, Setting},
 };
 
@@ -46,14 +47,14 @@ pub fn load(
     environment: impl Iterator<Item = (impl AsRef<OsStr>, impl AsRef<OsStr>)>,
     flags: Flags,
 ) -> Result<Settings> {
-    let table = match file {
+    let mut table = match file {
         Some(path) => {
-            let text = std::fs::read_to_string(path).with_context(|| format!("cannot read {}", path.display()))?;
+            let text = cetcd_text::read_toml(path)?;
             text.parse::<Table>().map_err(|error| bad_file(path, &text, &error))?
         }
         None => Table::new(),
     };
-    check_file(file, &table)?;
+    check_file(file, &mut table)?;
     load_over(Source(table), environment, flags)
 }
 
@@ -72,10 +73,7 @@ pub fn load_over(
             continue;
         };
         let text = text.as_ref().to_str().with_context(|| format!("{name} is invalid: it must be UTF-8 text"))?;
-        let value = if TEXTS.contains(&key.as_str()) { Value::String(text.to_owned()) } else { parse(text) };
-        overlay(&mut table, setting, value);
-        let alone = table.clone().try_into::<Settings>();
-        alone.map_err(|error| anyhow!("{name} is invalid: {}", plain(error.message())))?;
+        table = with_variable(&table, setting, text).with_context(|| format!("{name} is invalid"))?;
     }
     if !warnings.is_empty() {
         // The log is not set up yet, and a closed stderr must not stop the command.
@@ -101,19 +99,34 @@ pub fn load_over(
 fn bad_file(path: &Path, text: &str, error: &toml::de::Error) -> anyhow::Error {
     let before = error.span().and_then(|span| text.get(..span.start)).unwrap_or_default();
     let line = before.matches('\n').count() + 1;
-    anyhow::anyhow!("{} is not valid TOML: line {line}: {}", path.display(), error.message())
+    let reason = cetcd_text::explain_syntax(error.message(), text, line);
+    anyhow::anyhow!("{} is not valid TOML: line {line}: {reason}", path.display())
 }
 
-/// Says which file is wrong, where it holds what is no setting.
-fn check_file(file: Option<&Path>, table: &Table) -> Result<()> {
+/// Normalizes the file's values and checks their types, so that an error can name the file.
+fn check_file(file: Option<&Path>, table: &mut Table) -> Result<()> {
     let Some(file) = file else { return Ok(()) };
-    let read = table.clone().try_into::<Settings>().map_err(|error| anyhow!(plain(&error.to_string())));
-    read.map(drop).with_context(|| format!("a setting in {} is invalid", file.display()))
+    let normalized = table.iter_mut().try_for_each(|(name, value)| normalize(name, value));
+    let checked = normalized
+        .and_then(|()| table.clone().try_into::<Settings>().map_err(|error| anyhow!(plain(&error.to_string()))));
+    checked.map(drop).with_context(|| format!("a setting in {} is invalid", file.display()))
 }
 
-/// Settings that are text whatever they look like: `0012` is no number there.
-const TEXTS: [&str; 4] =
-    ["backup_access_key_id", "backup_secret_access_key", "alerts_bearer_token", "audit_bearer_token"];
+/// Applies one variable. Its text is a number or a boolean only if the setting accepts one: a key may be `0012`.
+fn with_variable(table: &Table, setting: Setting, text: &str) -> Result<Table> {
+    let with = |value: Value| {
+        let mut table = table.clone();
+        overlay(&mut table, setting, value);
+        table.clone().try_into::<Settings>().map(|_| table).map_err(|error| anyhow!(plain(error.message())))
+    };
+    let name = setting.table.map_or_else(|| setting.key.to_owned(), |table| format!("{table}.{}", setting.key));
+    let mut string = Value::from(text);
+    normalize(&name, &mut string)?;
+    match scalar(text).map(with) {
+        Some(typed) => typed.or_else(|error| with(string).map_err(|_| error)),
+        None => with(string),
+    }
+}
 
 /// Replaces the file's value of one setting.
 fn overlay(file: &mut Table, setting: Setting, value: Value) {
@@ -126,16 +139,10 @@ fn overlay(file: &mut Table, setting: Setting, value: Value) {
     }
 }
 
-/// Numbers and booleans as such, everything else as text.
-fn parse(text: &str) -> Value {
-    if let Ok(number) = text.parse::<i64>() {
-        return Value::Integer(number);
-    }
-    match text {
-        "true" => Value::Boolean(true),
-        "false" => Value::Boolean(false),
-        _ => Value::String(text.to_owned()),
-    }
+/// Returns the number or boolean that the text spells.
+fn scalar(text: &str) -> Option<Value> {
+    let word = cetcd_text::keyword(text);
+    word.parse().map(Value::Integer).ok().or_else(|| word.parse().map(Value::Boolean).ok())
 }
 
 /// A list, or text with commas.
@@ -148,13 +155,15 @@ pub(super) fn list<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<Str
     }
     Ok(match Either::deserialize(deserializer)? {
         Either::List(list) => list,
-        Either::Text(text) => text.split(',').map(|item| item.trim().to_owned()).filter(|i| !i.is_empty()).collect(),
+        Either::Text(text) => cetcd_text::list(&text).map(str::to_owned).collect(),
     })
 }
 
 /// A list of networks and addresses, or text with commas.
 pub(super) fn networks<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<IpNet>, D::Error> {
-    let wrong = |text: &str| format!("expected an IP address or a network such as 10.0.0.0/8 (got {text:?})");
+    let wrong = |text: &str| {
+        format!("expected an IP address or a network without host bits, such as 10.0.0.0/8 (got {text:?})")
+    };
     let read = |text: String| network(&text).ok_or_else(|| serde::de::Error::custom(wrong(&text)));
     list(deserializer)?.into_iter().map(read).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Result, ensure};
 use serde::{Deserialize, Serialize};
 
 /// Where the service keeps its own records. Each setting is a flag, too.
@@ -58,9 +58,7 @@ impl Store {
             "`store.cert` and `store.key` must be set together, and need `store.ca`"
         );
         let read = |path: &Option<PathBuf>| {
-            path.as_ref()
-                .map(|path| std::fs::read(path).with_context(|| format!("cannot read {}", path.display())))
-                .transpose()
+            path.as_deref().map(|path| cetcd_text::read_pem(path).map(String::into_bytes)).transpose()
         };
         Ok(Some(cetcd_store_etcd::Options {
             endpoints,

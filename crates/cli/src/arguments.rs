@@ -1,0 +1,93 @@
+//! Makes flags and their environment variables accept values as people write them.
+
+use std::{any::TypeId, convert::Infallible, ffi::OsStr, path::PathBuf};
+
+use cetcd_text::{keyword, trim};
+use clap::{
+    Arg, Command,
+    builder::{PathBufValueParser, PossibleValue, PossibleValuesParser, TypedValueParser},
+};
+use ipnet::IpNet;
+
+/// Ignores letter case in every choice, expands `~` in every path and checks every network, in all subcommands.
+pub fn tolerant(command: Command) -> Command {
+    command.mut_args(tolerant_argument).mut_subcommands(tolerant)
+}
+
+fn tolerant_argument(argument: Arg) -> Arg {
+    let (kind, choices) = (argument.get_value_parser().type_id(), argument.get_possible_values());
+    if kind == TypeId::of::<PathBuf>() {
+        let expand = |path: PathBuf| path.to_str().map_or_else(|| Ok(path.clone()), cetcd_text::path);
+        argument.value_parser(PathBufValueParser::new().try_map(expand))
+    } else if kind == TypeId::of::<IpNet>() {
+        argument.value_parser(network)
+    } else if choices.is_empty() || !argument.get_action().takes_values() {
+        argument
+    } else if kind == TypeId::of::<String>() {
+        argument.value_parser(Choice(choices))
+    } else {
+        argument.ignore_case(true)
+    }
+}
+
+/// Returns the declared spelling of a choice. With `ignore_case`, clap would return the spelling that was typed.
+#[derive(Clone)]
+struct Choice(Vec<PossibleValue>);
+
+impl TypedValueParser for Choice {
+    type Value = String;
+
+    fn parse_ref(&self, command: &Command, argument: Option<&Arg>, value: &OsStr) -> Result<String, clap::Error> {
+        let typed = keyword(&value.to_string_lossy());
+        match self.0.iter().find(|choice| choice.matches(&typed, true)) {
+            Some(choice) => Ok(choice.get_name().to_owned()),
+            None => PossibleValuesParser::new(self.0.clone()).parse_ref(command, argument, value),
+        }
+    }
+
+    fn possible_values(&self) -> Option<Box<dyn Iterator<Item = PossibleValue> + '_>> {
+        Some(Box::new(self.0.iter().cloned()))
+    }
+}
+
+/// Parses a value in which surrounding spaces have no meaning, such as a URL or a region.
+#[allow(clippy::unnecessary_wraps, reason = "clap's parsers return a Result")]
+pub fn trimmed(text: &str) -> Result<String, Infallible> {
+    Ok(trim(text).to_owned())
+}
+
+/// Parses a network or a single address. Host bits are refused: they may mean the host or its whole network.
+fn network(text: &str) -> Result<IpNet, String> {
+    let text = trim(text);
+    cetcd_core::internet::network(text).ok_or_else(|| match text.parse::<IpNet>() {
+        Ok(network) => format!(
+            "it has host bits set. Use {} for the network, or {} for the single address",
+            network.trunc(),
+            network.addr()
+        ),
+        Err(_) => "expected a network in CIDR notation, such as 10.0.0.0/8, 203.0.113.7/32 or 2001:db8::/32".to_owned(),
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{help, output::Format};
+
+    #[test]
+    fn choices_ignore_case_and_keep_their_declared_spelling() {
+        let line = ["cetcd", "settings", "a", "--lease-checkpoints", "ON\u{a0}", "--language", "zh-cn\r", "-o", "JSON"];
+        let matches = help::command().try_get_matches_from(line).unwrap();
+        let settings = matches.subcommand_matches("settings").unwrap();
+        assert_eq!(settings.get_one::<String>("lease_checkpoints").unwrap(), "on");
+        assert_eq!(settings.get_one::<String>("language").unwrap(), "zh-CN");
+        assert_eq!(settings.get_one::<Format>("output"), Some(&Format::Json));
+    }
+
+    #[test]
+    fn network_with_host_bits_is_refused_with_both_meanings() {
+        assert!(network("10.1.2.3/8").unwrap_err().contains("Use 10.0.0.0/8 for the network, or 10.1.2.3 for"));
+        assert_eq!(network(" 10.0.0.0/8\r").unwrap().to_string(), "10.0.0.0/8");
+        assert_eq!(network("10.1.2.3").unwrap().to_string(), "10.1.2.3/32");
+    }
+}

@@ -1,0 +1,82 @@
+//! Passwords from standard input and from environment variables.
+//!
+//! A byte-order mark and the line ending belong to the file, and are removed. Nothing else is: a new password with
+//! stray spaces or invisible characters is refused, because its owner may or may not mean them.
+
+use std::{env, io};
+
+use anyhow::{Context, Result, bail, ensure};
+use cetcd_text::{describe, is_invisible, limits, trim};
+use secrecy::SecretString;
+
+use super::output::inform;
+
+/// Reads a new password from the first line of standard input.
+pub fn new_from_stdin() -> Result<SecretString> {
+    let text = cetcd_text::read_line_from(io::stdin(), "standard input", limits::SECRET)?;
+    let (password, rest) = text.split_once('\n').unwrap_or((&text, ""));
+    ensure!(!password.is_empty(), "standard input contains no password on its first line");
+    check_new(password).context("cannot use the password from standard input")?;
+    if !trim(rest).is_empty() {
+        inform!("warning: standard input has several lines. Only the first is used as the password.");
+    }
+    Ok(password.into())
+}
+
+/// Reads a new password from a variable. Returns `None` if the variable is unset or empty.
+pub fn new_from_variable(name: &str) -> Result<Option<String>> {
+    let Some(password) = from_variable(name)?.filter(|password| !password.is_empty()) else { return Ok(None) };
+    check_new(&password).with_context(|| format!("cannot use the password in {name}"))?;
+    Ok(Some(password))
+}
+
+/// Reads the password of the etcd user that takes snapshots, if there is such a user.
+pub fn for_snapshots(user: Option<&str>) -> Result<Option<String>> {
+    user.map_or(Ok(None), |_| from_variable("CETCD_SNAPSHOT_PASSWORD"))
+}
+
+/// `$(cat FILE)` keeps the file's byte-order mark and the CR of its last line.
+fn from_variable(name: &str) -> Result<Option<String>> {
+    let Some(value) = env::var_os(name) else { return Ok(None) };
+    let text = value.to_str().with_context(|| format!("{name} must be UTF-8 text"))?;
+    Ok(Some(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned()))
+}
+
+fn check_new(password: &str) -> Result<()> {
+    // Persian words and emoji contain joiners.
+    let is_stray = |character: &char| is_invisible(*character) && !matches!(character, '\u{200c}' | '\u{200d}');
+    if let Some(name) = password.chars().find(is_stray).and_then(describe) {
+        bail!("it contains {name}. Remove that character");
+    }
+    ensure!(
+        trim(password) == password,
+        "it starts or ends with a space or an invisible character. Remove that character"
+    );
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stray_characters_in_a_new_password_are_named() {
+        for (password, cause) in [
+            ("hunter2 ", "ends with a space"),
+            (" hunter2", "ends with a space"),
+            ("hunter2\u{200d}", "an invisible character"),
+            ("hunter2\u{a0}x", "a no-break space (U+00A0)"),
+            ("hunter2\u{200b}", "U+200B"),
+        ] {
+            let message = check_new(password).unwrap_err().to_string();
+            assert!(message.contains(cause) && !message.contains("hunter2"), "{message}");
+        }
+    }
+
+    #[test]
+    fn visible_characters_and_inner_spaces_are_accepted() {
+        for password in ["correct horse", "\"quoted\"", "密码，Ａ", "👨\u{200d}💻", "#$\\"] {
+            assert!(check_new(password).is_ok(), "{password}");
+        }
+    }
+}
