@@ -52,7 +52,7 @@ const COMMON: [&str; 14] = [
 
 /// The command line with its full help.
 pub fn command() -> Command {
-    let command = Arguments::command();
+    let command = super::arguments::tolerant(Arguments::command());
     let bold = *command.get_styles().get_header();
     let section = |title: &str, lines: Vec<String>| format!("{bold}{title}:{bold:#}\n{}\n", lines.concat());
     let line = |name: &&str| summary(&command, name);
