@@ -127,7 +127,9 @@ impl Situation<'_> {
         let is_unknown = status.conditions.iter().any(|condition| {
             !condition.holds && matches!(condition.kind, ConditionKind::MembersObserved | ConditionKind::DataReadable)
         });
-        let is_lost = loss.is_total() || (!is_unknown && is_over(loss.since, MEMBERS_MAY_RETURN, now));
+        let mut facts = status.conditions.iter().flat_map(|condition| condition.reason.facts());
+        let is_busy = facts.any(|fact| matches!(fact, Fact::MakesProgress { .. } | Fact::BusyWithoutProgress { .. }));
+        let is_lost = loss.is_total() || (!is_unknown && !is_busy && is_over(loss.since, MEMBERS_MAY_RETURN, now));
         Some(if is_lost { self.without_data() } else { NextStep::ReadLogs })
     }
 

@@ -11,11 +11,12 @@ use cetcd_api::{
 };
 use cetcd_client::Document;
 use cetcd_core::{InstanceId, tuning::Tuning, window::Window};
+use cetcd_text::trim;
 use serde_json::{Map, Value};
 
 use super::{
     plan::{NAME, VERSION, is_setting, split},
-    scalar::{self, trim},
+    scalar,
     syntax::{self, Content, Entry, Invalid, Node, duplicate, excerpt},
 };
 use crate::names::INSTANCE_ID;

@@ -7,7 +7,9 @@ use std::{
 
 use cetcd_api::structures::Etcd;
 
-use super::{manifest::Desired, scalar::trim, syntax::Invalid};
+use cetcd_text::trim;
+
+use super::{manifest::Desired, syntax::Invalid};
 
 /// A name or an ID. Tests count its comparisons, because searching a list for each document takes quadratic time.
 #[derive(Eq)]

@@ -1,17 +1,13 @@
 //! Converts values as people write them into the form that the API requires.
 
 use cetcd_api::{FieldInfo, Format, Record, actions::ModifyEtcdSettingsRequest, values::AutoUpgrade};
+use cetcd_text::{is_invisible, trim};
 
 use super::plan::VERSION;
 
 /// Returns true for white space and for the invisible characters that come with copied text.
 pub fn is_blank(c: char) -> bool {
-    c.is_whitespace() || matches!(c, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
-}
-
-/// Removes [blanks](is_blank) from both ends.
-pub fn trim(text: &str) -> &str {
-    text.trim_matches(is_blank)
+    c.is_whitespace() || is_invisible(c)
 }
 
 /// Returns true if the API takes the field as one string of comma-separated items.

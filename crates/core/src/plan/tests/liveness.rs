@@ -11,7 +11,9 @@ use crate::{
     disk::Room,
     health::conditions,
     liveness::Liveness,
+    next_step::{NextStep, Situation},
     observed::{Health, Observed, Process},
+    recovery::{QuorumLoss, QuorumState},
     status::Replaced,
     testing::{Given, at},
 };
@@ -88,6 +90,26 @@ fn status_names_the_next_step_and_its_time() {
     ] {
         assert!(members_healthy(&world).contains(text), "{}", members_healthy(&world));
     }
+}
+
+#[test]
+fn restore_is_not_suggested_while_the_only_member_is_busy() {
+    let suggested = |liveness| {
+        let (instance, mut status, observed) = with(none_serves(1, &[0], 600), 0, liveness);
+        let (since, unresponsive) = (at(NOW - 600), vec![0]);
+        let (lost, survivors, misplaced) = Default::default();
+        let loss =
+            QuorumLoss { since, joined_at: None, listed: true, voters: 1, lost, unresponsive, survivors, misplaced };
+        status.quorum = QuorumState::Lost(loss);
+        let found = conditions(&Given::default().inputs(&instance, &status, &observed, at(NOW)));
+        for (kind, holds, reason) in found {
+            status.set_condition(kind, holds, reason, since);
+        }
+        Situation { instance: &instance, status: &status, task: None, snapshots: &[], now: at(NOW) }.next_step()
+    };
+    assert_eq!(suggested([0, 0, 0]), Some(NextStep::ReadLogs));
+    assert_eq!(suggested([0, 0, 600]), Some(NextStep::ReadLogs));
+    assert_eq!(suggested([0, 600, 600]), Some(NextStep::Delete));
 }
 
 fn crashing(times: u32) -> World {
