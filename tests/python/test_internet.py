@@ -1,5 +1,6 @@
 """A public address of an instance: who is let in, by which certificate, and what is refused."""
 
+import json
 import random
 import socket
 from urllib.parse import urlsplit
@@ -69,7 +70,16 @@ def ended(api, instance):
 def test_an_instance_is_opened_to_some_networks_under_the_public_name_and_closed_again(open_server, version, tmp_path):
     server, api = open_server, Sdk(open_server)
     instance, etcd, certificates = made(server, version, tmp_path, size=1)
-    processes = {name: process.pid for name, process in member_processes(server, instance).items()}
+
+    def advertised():
+        listed = json.loads(etcdctl(version, etcd["Endpoint"], certificates, "member", "list", "-w", "json").stdout)
+        return listed["members"][0]["clientURLs"]
+
+    def pids():
+        return [process.pid for process in member_processes(server, instance).values()]
+
+    private = advertised()
+    assert len(private) == 2 and etcd["Endpoint"] in private
     assert internet(api, instance)["Enabled"] is False
     enable(api, instance, "127.0.0.1/32", "2001:db8::/32")
     # The control plane dies in the middle of it.
@@ -82,6 +92,9 @@ def test_an_instance_is_opened_to_some_networks_under_the_public_name_and_closed
     assert told["AllowedNetworks"] == ["127.0.0.1/32", "2001:db8::/32"]
     port = urlsplit(told["Endpoint"]).port
     assert told["Endpoint"] == f"https://{NAME}:{port}" and port in (32000, 32001)
+    assert told["AddressDetected"] is False
+    assert advertised() == [told["Endpoint"]]
+    processes = pids()
     assert described(api, instance)["Endpoint"] == etcd["Endpoint"], "the published structure shows the first address only"
     public = f"https://{server.public}:{port}"
     # By the address and by the name, with the instance's own credentials; and it is the same cluster.
@@ -98,6 +111,7 @@ def test_an_instance_is_opened_to_some_networks_under_the_public_name_and_closed
         with connected(server.public, port, "127.0.0.1") as cut:
             assert is_cut(cut)
         assert inside.get("from", timeout=20) == "outside"
+    assert pids() == processes, "changing the networks restarts no member"
     with connected(server.public, port, STRANGER) as let_in:
         disable(api, instance)
         assert is_cut(let_in)
@@ -106,7 +120,7 @@ def test_an_instance_is_opened_to_some_networks_under_the_public_name_and_closed
         connected(server.public, port, STRANGER)
     assert ("DNS", NAME) not in shown(etcd["Endpoint"], certificates)["subjectAltName"]
     assert internet(api, instance)["Endpoint"] is None
-    assert {name: process.pid for name, process in member_processes(server, instance).items()} == processes, "nobody was restarted"
+    assert advertised() == private
     # Deleted while it is open: the port is free again.
     enable(api, instance, "127.0.0.1/32")
     assert ended(api, instance) == ("enable_internet", "done")
@@ -140,7 +154,6 @@ def test_what_cannot_be_is_refused_with_what_to_do(server, version, tmp_path):
     api = Sdk(server)
     instance = api.call("CreateEtcdInstance", creation(version, 1))["InstanceId"]
     follow_creation(api, instance)
-    assert "internet.address" in str(refused("UnsupportedOperation", lambda: enable(api, instance, "127.0.0.0/8")))
     refused("InvalidParameterValue", lambda: enable(api, instance, "127.0.0.1/8"))
     refused("InvalidParameterValue", lambda: enable(api, instance))
     refused("ResourceNotFound", lambda: enable(api, "etcd-00000000", "127.0.0.0/8"))

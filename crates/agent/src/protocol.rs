@@ -11,6 +11,7 @@ use std::{collections::BTreeSet, net::SocketAddr, time::Duration};
 
 use cetcd_core::{
     EtcdVersion, InstanceId,
+    instance::Internet,
     member::{LogRange, MemberCertificates, MemberSpec},
 };
 use cetcd_runtime::{EndpointSpec, NewData, Stop, WorkloadId, WorkloadSpec};
@@ -40,33 +41,99 @@ pub const BEAT: Duration = Duration::from_millis(500);
 #[derive(Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Call {
-    Place { instance: InstanceId, ordinal: u32, subnet: String, taken: BTreeSet<SocketAddr> },
+    Place {
+        instance: InstanceId,
+        ordinal: u32,
+        subnet: String,
+        taken: BTreeSet<SocketAddr>,
+    },
     Ensure(Box<MemberSpec>),
-    PutCertificates { instance: InstanceId, ordinal: u32, certificates: Box<MemberCertificates> },
-    Stop { instance: InstanceId, ordinal: u32, stop: Stop },
-    Remove { instance: InstanceId, ordinal: u32 },
-    Examine { instance: InstanceId, ordinal: u32 },
-    RemoveLeftovers { instance: InstanceId, ordinal: u32 },
-    Log { instance: InstanceId, ordinal: u32, range: LogRange },
-    Quarantine { instance: InstanceId, ordinal: u32, label: String },
-    DropQuarantined { instance: InstanceId, name: String },
-    SwapData { instance: InstanceId, ordinal: u32, token: String },
-    DropStaged { instance: InstanceId, ordinal: u32 },
-    DropReplaced { instance: InstanceId },
-    Observe { instance: InstanceId },
-    Forget { instance: InstanceId },
+    PutCertificates {
+        instance: InstanceId,
+        ordinal: u32,
+        certificates: Box<MemberCertificates>,
+    },
+    Stop {
+        instance: InstanceId,
+        ordinal: u32,
+        stop: Stop,
+    },
+    Remove {
+        instance: InstanceId,
+        ordinal: u32,
+    },
+    Examine {
+        instance: InstanceId,
+        ordinal: u32,
+    },
+    RemoveLeftovers {
+        instance: InstanceId,
+        ordinal: u32,
+    },
+    Log {
+        instance: InstanceId,
+        ordinal: u32,
+        range: LogRange,
+    },
+    Quarantine {
+        instance: InstanceId,
+        ordinal: u32,
+        label: String,
+    },
+    DropQuarantined {
+        instance: InstanceId,
+        name: String,
+    },
+    SwapData {
+        instance: InstanceId,
+        ordinal: u32,
+        token: String,
+    },
+    DropStaged {
+        instance: InstanceId,
+        ordinal: u32,
+    },
+    DropReplaced {
+        instance: InstanceId,
+    },
+    Observe {
+        instance: InstanceId,
+    },
+    Forget {
+        instance: InstanceId,
+    },
     Disks,
     HasVersion(EtcdVersion),
     EnsureVersion(EtcdVersion),
     RaisesRevisions(EtcdVersion),
-    PlaceEndpoint { subnet: String, taken: BTreeSet<SocketAddr> },
-    PlacePublic { taken: BTreeSet<SocketAddr> },
+    PlaceEndpoint {
+        subnet: String,
+        taken: BTreeSet<SocketAddr>,
+    },
+    PlacePublic {
+        #[serde(default)]
+        wanted: Internet,
+        taken: BTreeSet<SocketAddr>,
+    },
     EnsureEndpoint(EndpointSpec),
-    Pause { instance: InstanceId, longest: Duration, leaving: Option<SocketAddr> },
-    Resume { instance: InstanceId },
-    EndConnections { instance: InstanceId, revocations: u64 },
-    RemoveEndpoint { instance: InstanceId },
-    ObserveEndpoint { instance: InstanceId },
+    Pause {
+        instance: InstanceId,
+        longest: Duration,
+        leaving: Option<SocketAddr>,
+    },
+    Resume {
+        instance: InstanceId,
+    },
+    EndConnections {
+        instance: InstanceId,
+        revocations: u64,
+    },
+    RemoveEndpoint {
+        instance: InstanceId,
+    },
+    ObserveEndpoint {
+        instance: InstanceId,
+    },
     Traffic,
     Workload(WorkloadCall),
 }

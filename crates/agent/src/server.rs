@@ -192,7 +192,7 @@ impl Agent {
             Call::EnsureVersion(version) => result(software.ensure(&version).await),
             Call::RaisesRevisions(version) => result(software.raises_revisions(&version).await),
             Call::PlaceEndpoint { subnet, taken } => result(endpoints.place(&subnet, &taken).await),
-            Call::PlacePublic { taken } => result(endpoints.place_public(&taken).await),
+            Call::PlacePublic { wanted, taken } => result(endpoints.place_public(&wanted, &taken).await),
             Call::EnsureEndpoint(spec) => result(endpoints.ensure(&spec).await),
             Call::Pause { instance, longest, leaving } => result(endpoints.pause(&instance, longest, leaving).await),
             Call::Resume { instance } => result(endpoints.resume(&instance).await),

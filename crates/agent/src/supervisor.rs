@@ -169,6 +169,7 @@ mod tests {
             client: ([10, 0, 0, 1], 2379).into(),
             peer: ([10, 0, 0, 1], 2380).into(),
             start,
+            advertised: Vec::new(),
             initial_cluster: String::new(),
             token: String::new(),
             certificates: MemberCertificates::default(),

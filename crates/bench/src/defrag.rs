@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -45,12 +45,12 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     data::fill(&instance, bytes).await?;
     let tools = Tools::of_members(&instance.members(&server))?;
     let files = Files::write(&home.join("by-hand"), &instance.credentials)?;
-    let member = *instance.addresses(&server)?.first().context("the instance has no members")?;
+    let members = instance.addresses(&server)?;
 
     let (mut ours, mut by_hand) = (Vec::new(), Vec::new());
     for round in 1..=rounds {
         ours.push(while_writing(&instance, defragment(&server, &instance.id)).await?);
-        by_hand.push(while_writing(&instance, tools.defragment(member, &files)).await?);
+        by_hand.push(while_writing(&instance, tools.defragment(&members, &files)).await?);
         bench.say(&format!("defrag, round {round} of {rounds}"));
     }
     instance.delete(&server).await?;

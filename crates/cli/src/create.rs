@@ -45,6 +45,9 @@ pub struct Create {
     /// Subnet for the client endpoint [default: the first member subnet]
     #[arg(long)]
     service_subnet: Option<String>,
+    /// Network that may connect from other machines, such as 10.0.0.0/8 (repeatable) [default: this machine only]
+    #[arg(long, value_name = "CIDR")]
+    allow: Vec<String>,
     /// Description of the instance
     #[arg(long)]
     description: Option<String>,
@@ -104,6 +107,9 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
     }
     if let Some(size) = create.disk_size {
         parameters.set(|f| f.disk_size, size);
+    }
+    if !create.allow.is_empty() {
+        parameters.set(|f| f.allowed_networks, create.allow.clone());
     }
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);

@@ -110,8 +110,9 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
     let internet = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
     let mut data = instance.json().clone();
-    data["Health"] = pick!(health; healthy, conditions, activity).into_iter().collect();
-    data["Internet"] = pick!(internet; enabled, open, endpoint, allowed_networks, reason).into_iter().collect();
+    data["Health"] = pick!(health; healthy, conditions, activity, shared_hosts).into_iter().collect();
+    data["Internet"] =
+        pick!(internet; enabled, open, endpoint, address_detected, allowed_networks, reason).into_iter().collect();
     if format == Format::Table {
         let fields =
             pick!(instance; instance_id, name, description, status, version, vpc_id, endpoint, deletion_protection);

@@ -145,6 +145,9 @@ fn last_change(client: &Client, id: &str) -> Result<Option<Reply<EtcdTaskInfo>>>
 
 /// Prints what is being done, what is wrong and what to do about it. Answers whether nothing is wrong.
 pub fn print_health(health: &DescribeEtcdHealthResponse, statuses: &[&str]) -> Result<bool> {
+    for host in health.shared_hosts.iter().flatten() {
+        say!("\n{}", host.summary)?;
+    }
     if let Some(EtcdActivity { purpose, reason, since, waiting, .. }) = &health.activity {
         let state = if *waiting { "Waiting" } else { "In progress" };
         say!("\n{state} since {since}: {purpose}\n  Reason: {reason}")?;

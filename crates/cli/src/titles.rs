@@ -78,6 +78,10 @@ pub fn of_problem(condition: &EtcdCondition, statuses: &[&str]) -> String {
     let all = statuses.len();
     match (kind, statuses.iter().filter(|status| ["Stopped", "Unhealthy"].contains(status)).count()) {
         (ConditionKind::MembersHealthy, 1) if all == 1 => "The only member is down".to_owned(),
+        // The survivor of a lost quorum is `Unhealthy` too, and is not down.
+        (ConditionKind::MembersHealthy, down) if down == all && statuses.contains(&"Unhealthy") => {
+            "No member is serving requests".to_owned()
+        }
         (ConditionKind::MembersHealthy, 1) => format!("1 of {all} members is down"),
         (ConditionKind::MembersHealthy, down @ 2..) => format!("{down} of {all} members are down"),
         _ => {

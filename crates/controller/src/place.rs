@@ -59,7 +59,8 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
 
 /// Reserves a public address, which another instance may take first: then the next reconciliation tries again.
 pub(crate) async fn reserve_public(world: &World, instance: &Instance, status: &Status, revision: u64) -> Result<()> {
-    let found = world.endpoints.place_public(&taken_addresses(world).await?).await?;
+    let Some(wanted) = &instance.spec.cluster.internet else { return Ok(()) };
+    let found = world.endpoints.place_public(wanted, &taken_addresses(world).await?).await?;
     let key = records::address_key(&found.listen);
     let next = Status { public: Some(found), ..status.clone() };
     let txn = Txn::new()

@@ -139,6 +139,9 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         record.unresponsive_since = record.unresponsive_since.or(Some(now)).filter(|_| unresponsive);
         let Some(member) = member else { continue };
         record.phase = progress::member_phase(member);
+        if member.node.is_some() {
+            record.node.clone_from(&member.node);
+        }
         if let Some(serving) = member.serving() {
             record.version = Some(serving.version.clone());
             record.restarted_unresponsive = 0;

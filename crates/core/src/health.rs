@@ -38,6 +38,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         .iter()
         .map(|member| why_down(status, member, cluster_id).and(plan::planned_repair(inputs, member)));
     let down: Vec<Reason> = down.filter(|reason| !reason.is_empty()).collect();
+    let survivors = observed.survivor_states.iter().filter(|state| state.answers).count();
     let (healthy, voters) = count_voters(status, observed, cluster_id);
     let limit = instance.spec.disk_limit_bytes();
     let large = observed.members.iter().filter(|member| member.disk_bytes > limit);
@@ -71,7 +72,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         unless(ConditionKind::MembersObserved, unobserved(observed)),
         readable(status, observed),
         quarantine(inputs),
-        unless(ConditionKind::MembersHealthy, members_down(down, status.members.len())),
+        unless(ConditionKind::MembersHealthy, members_down(down, survivors, status.members.len())),
         (ConditionKind::Quorum, healthy >= quorum(voters), quorum_reason),
         (ConditionKind::EndpointServing, observed.endpoint.serving, why_closed(observed)),
         unless(ConditionKind::ConnectionsLeft, crowded(observed)),
@@ -121,9 +122,11 @@ pub fn why_paused(pause: &Pause) -> Reason {
 }
 
 /// Returns how many members are down, followed by the cause for each. A single-member instance needs no count.
-fn members_down(causes: Vec<Reason>, recorded: usize) -> Reason {
+///
+/// `survivors` of a lost quorum respond but cannot serve. They have a cause, and are not counted as down.
+fn members_down(causes: Vec<Reason>, survivors: usize, recorded: usize) -> Reason {
     let members = recorded.max(causes.len());
-    let count = match causes.len() {
+    let count = match causes.len().saturating_sub(survivors) {
         1 if members > 1 => Some(Fact::OneMemberDown { members }),
         0 | 1 => None,
         down => Some(Fact::MembersDown { down, members }),

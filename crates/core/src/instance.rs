@@ -30,7 +30,7 @@ pub struct Instance {
 }
 
 /// The instance can be reached from the internet, from those networks and from no others.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Internet {
     /// Each once, in order.
     pub allowed: Vec<IpNet>,

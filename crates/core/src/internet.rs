@@ -5,7 +5,11 @@ use std::net::{IpAddr, SocketAddr};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
-use crate::instance::{Auth, Security};
+use crate::{
+    Instance, Status,
+    instance::{Auth, Security},
+    status::MemberRecord,
+};
 
 /// The public address of an instance. It is the instance's own as long as it is recorded.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -19,14 +23,44 @@ pub struct PublicAddress {
     /// away later is reported, and holds up no other change.
     #[serde(default)]
     pub opened: bool,
+    /// Whether the IP address was chosen from the host's routes, because the settings name none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub detected: bool,
+    /// Whether members advertise this address instead of the private ones. False for a load balancer and for an address
+    /// that an earlier release opened, because clients beside the members may be unable to connect to those.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub advertised_alone: bool,
 }
 
 impl PublicAddress {
+    /// An address that is not open yet.
+    pub fn new(listen: SocketAddr, name: Option<String>) -> Self {
+        Self { listen, name, opened: false, detected: false, advertised_alone: false }
+    }
+
     /// What clients connect to: the name where there is one, else the address, and the port.
     pub fn host_and_port(&self) -> String {
         let Self { listen, name, .. } = self;
         name.as_ref().map_or_else(|| listen.to_string(), |name| format!("{name}:{}", listen.port()))
     }
+}
+
+/// The client URLs that a member should advertise.
+///
+/// A client that syncs the member list replaces its endpoints with these URLs, and some sync only once. So one of them has to
+/// outlive the member. `etcdctl --cluster` connects to every URL, so remote clients must not be given loopback addresses.
+pub fn advertised_urls(instance: &Instance, status: &Status, member: &MemberRecord) -> Vec<String> {
+    // A new instance has no clients to misdirect, and its members need no restart once the address is open.
+    let is_usable = |public: &&PublicAddress| public.opened || status.observed_generation == 0;
+    let public = instance.spec.cluster.internet.as_ref().and(status.public.as_ref()).filter(is_usable);
+    let mut addresses = Vec::new();
+    if !public.is_some_and(|public| public.advertised_alone) {
+        addresses.push(member.client.to_string());
+        addresses.extend(status.endpoint.map(|endpoint| endpoint.to_string()));
+    }
+    addresses.extend(public.map(PublicAddress::host_and_port));
+    let scheme = if member.run.security.https { "https" } else { "http" };
+    addresses.iter().map(|address| format!("{scheme}://{address}")).collect()
 }
 
 /// What the endpoint is to do beside its first address.

@@ -19,6 +19,9 @@ pub struct MemberSpec {
     pub client: SocketAddr,
     /// Where it serves peers.
     pub peer: SocketAddr,
+    /// `advertise-client-urls`. If empty, the member advertises `client`.
+    #[serde(default)]
+    pub advertised: Vec<String>,
     /// Whether it founds the cluster or joins it. etcd ignores it where the data directory holds a member.
     pub start: Start,
     /// `initial-cluster`: `name=https://peer` of every member that etcd is to expect.

@@ -195,6 +195,10 @@ pub struct ObservedMember {
     pub outdated: bool,
     /// What its process was last started with ([`crate::instance::RunConfig::line`]); absent where it never was.
     pub started_with: Option<String>,
+    /// The client URLs that it was last started with. `None` if an earlier release started it.
+    pub advertised: Option<Vec<String>>,
+    /// The Kubernetes node of its pod.
+    pub node: Option<String>,
     /// Why something else of what is kept beside its data is not known; then what follows from it is not either.
     pub doubt: Option<Doubt>,
     /// How what it shows compares with what the store has for it.
@@ -350,6 +354,8 @@ impl ObservedMember {
             data: Presence::Absent,
             restored: None,
             outdated: false,
+            advertised: None,
+            node: None,
             started_with: None,
             doubt: None,
             presents: OnDisk::Same,

@@ -202,6 +202,9 @@ pub struct MemberRecord {
     /// Its machine was unreachable for too long: it fills no place any more, even if it comes back.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retired: bool,
+    /// The Kubernetes node that it was last seen on.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<String>,
 }
 
 /// How often data was abandoned and made anew.
@@ -331,6 +334,7 @@ impl MemberRecord {
             replaced: None,
             metrics_socket: true,
             retired: false,
+            node: None,
         }
     }
 

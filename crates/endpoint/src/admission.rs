@@ -56,6 +56,14 @@ impl Admission {
         }
     }
 
+    /// Returns when the public address is closed.
+    pub async fn closed(&self) {
+        let mut allowed = self.allowed.subscribe();
+        if allowed.wait_for(Vec::is_empty).await.is_err() {
+            std::future::pending::<()>().await;
+        }
+    }
+
     /// How many came from elsewhere.
     pub fn denied(&self) -> u64 {
         self.denied.load(Ordering::Relaxed)

@@ -260,16 +260,24 @@ fn spawn_accept(listener: TcpListener, way: Way, shared: Arc<Shared>) -> JoinHan
     tokio::spawn(accept(listener, way, shared))
 }
 
+/// Members advertise the public address, so local clients that sync the member list connect to it too.
+fn is_from_this_host(client: &TcpStream, peer: SocketAddr) -> bool {
+    peer.ip().to_canonical().is_loopback() || client.local_addr().is_ok_and(|local| local.ip() == peer.ip())
+}
+
 async fn accept(listener: TcpListener, way: Way, shared: Arc<Shared>) {
+    // On a loopback address every client is local, and only the allowed networks tell them apart.
+    let admits_host = way == Way::Public && listener.local_addr().is_ok_and(|at| !at.ip().is_loopback());
     loop {
         let accepted = listener.accept().await;
+        let is_host = admits_host && accepted.as_ref().is_ok_and(|(client, peer)| is_from_this_host(client, *peer));
         let is_short = shared.shortage.affects(accepted.as_ref().map(|(client, _)| client));
         match accepted {
             Ok(_) if is_short => {
                 shared.counters.accepted.fetch_add(1, Ordering::Relaxed);
                 shared.counters.refused.fetch_add(1, Ordering::Relaxed);
             }
-            Ok((_, peer)) if way == Way::Public && !shared.admission.admits(peer.ip()) => {
+            Ok((_, peer)) if way == Way::Public && !is_host && !shared.admission.admits(peer.ip()) => {
                 debug!(instance = shared.instance, %peer, "its network is not allowed");
             }
             Ok((client, peer)) => {
@@ -287,7 +295,8 @@ async fn accept(listener: TcpListener, way: Way, shared: Arc<Shared>) {
                         let _public_slot = public_slot;
                         tokio::select! {
                             () = task => {}
-                            () = shared_too.admission.revoked(peer.ip()) => {}
+                            () = shared_too.admission.revoked(peer.ip()), if !is_host => {}
+                            () = shared_too.admission.closed(), if is_host => {}
                         }
                     });
                 } else {

@@ -13,7 +13,7 @@ use cetcd_core::{
 
 /// Counts the releases that start members otherwise than the one before, with the same desired state. One that changes a flag
 /// raises it: members that an earlier release started then restart in the maintenance window.
-pub const REVISION: u32 = 5;
+pub const REVISION: u32 = 6;
 
 /// The arguments, without the program itself, that `spec.run.version` of etcd is to be started with.
 pub fn command_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> {
@@ -38,10 +38,11 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     flags.set("name", spec.name());
     flags.set("data-dir", paths.data.display());
 
-    let client = url(spec.run.security.https, spec.client);
+    let advertised =
+        if spec.advertised.is_empty() { url(spec.run.security.https, spec.client) } else { spec.advertised.join(",") };
     let peer = url(true, spec.peer);
     flags.set("listen-client-urls", url(spec.run.security.https, clients));
-    flags.set("advertise-client-urls", &client);
+    flags.set("advertise-client-urls", advertised);
     flags.set("listen-peer-urls", url(true, peers));
     flags.set("initial-advertise-peer-urls", &peer);
     flags.set("initial-cluster", &spec.initial_cluster);
@@ -170,6 +171,7 @@ mod tests {
             },
             client: "127.1.0.5:2379".parse().unwrap(),
             peer: "127.1.0.5:2380".parse().unwrap(),
+            advertised: vec!["https://127.1.0.5:2379".to_owned(), "https://127.1.0.1:2379".to_owned()],
             start: Start::Existing,
             initial_cluster: "etcd-abcd1234-etcd-2=https://127.1.0.5:2380".to_owned(),
             token: "a-token".to_owned(),
@@ -203,7 +205,7 @@ mod tests {
     fn a_change_of_what_members_are_started_with_counts_as_a_revision() {
         assert_eq!(
             (REVISION, digest()),
-            (5, 0xc37f_e67a_adc2_9707),
+            (6, 0x213d_a3ed_0196_5897),
             "raise REVISION by one, and put both numbers here"
         );
     }
@@ -215,7 +217,7 @@ mod tests {
             "--name=etcd-abcd1234-etcd-2",
             "--data-dir=/m/data",
             "--listen-client-urls=https://127.1.0.5:2379",
-            "--advertise-client-urls=https://127.1.0.5:2379",
+            "--advertise-client-urls=https://127.1.0.5:2379,https://127.1.0.1:2379",
             "--listen-peer-urls=https://127.1.0.5:2380",
             "--initial-advertise-peer-urls=https://127.1.0.5:2380",
             "--initial-cluster=etcd-abcd1234-etcd-2=https://127.1.0.5:2380",
@@ -236,6 +238,13 @@ mod tests {
             "--quota-backend-bytes=8589934592",
         ];
         assert_eq!(arguments[..expected.len()], expected);
+    }
+
+    #[test]
+    fn member_advertises_its_own_address_by_default() {
+        let alone = MemberSpec { advertised: Vec::new(), ..spec("v3.5.16") };
+        let expected = "--advertise-client-urls=https://127.1.0.5:2379".to_owned();
+        assert!(command_arguments(&alone, &paths()).contains(&expected));
     }
 
     #[test]

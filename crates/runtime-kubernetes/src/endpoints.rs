@@ -9,7 +9,9 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_agent::Remote;
-use cetcd_core::{InstanceId, internet::PublicAddress, network::EndpointKind, observed::ObservedPublic};
+use cetcd_core::{
+    InstanceId, instance::Internet, internet::PublicAddress, network::EndpointKind, observed::ObservedPublic,
+};
 use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
 use futures::future::join_all;
 use serde_json::json;
@@ -37,7 +39,7 @@ fn public_address(service: &Object) -> Option<PublicAddress> {
     let Object::Service(typed) = service else { return None };
     let ingress = typed.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
     let address = ingress.ip.as_ref().and_then(|ip| ip.parse().ok()).or_else(|| service.cluster_ip())?;
-    Some(PublicAddress { listen: SocketAddr::new(address, CLIENT_PORT), name: ingress.hostname.clone(), opened: false })
+    Some(PublicAddress::new(SocketAddr::new(address, CLIENT_PORT), ingress.hostname.clone()))
 }
 
 impl Runtime {
@@ -102,7 +104,7 @@ impl Endpoints for Runtime {
         self.place_service(|manifests| manifests.endpoint(None)).await
     }
 
-    async fn place_public(&self, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+    async fn place_public(&self, _: &Internet, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
         let service = self.shared.cluster.apply(&self.manifests(&self.present()?).public(None)).await?;
         let command = format!("kubectl -n {} describe service {}", service.namespace(), service.name());
         public_address(&service).ok_or_else(|| Error::NoPublicAddress {

@@ -66,6 +66,7 @@ impl Runtime {
                 for (member, pod) in view.members.iter_mut().zip(present.get(Kind::Pod, &name)) {
                     member.outdated |= pod.annotation(AGENT_IMAGE) != self.shared.options.agent_image;
                     member.unlimited = not_resized(pod);
+                    member.node = pod.node().map(str::to_owned);
                 }
                 return view;
             }

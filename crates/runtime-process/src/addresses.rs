@@ -4,13 +4,14 @@ use std::{
     collections::{BTreeSet, HashSet},
     fs::File,
     io::{self, Read},
-    net::{IpAddr, Ipv4Addr, SocketAddr, TcpListener},
+    net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpListener},
     path::Path,
 };
 
 use cetcd_core::{internet::PublicAddress, network::Networks};
+use ipnet::IpNet;
 
-use super::{files, member::blocking};
+use super::{files, member::blocking, routes};
 use cetcd_runtime::{Error, Placement};
 
 /// etcd's registered ports.
@@ -36,8 +37,9 @@ pub enum AddressMode {
 /// Where instances can be reached from outside: an address of this host, a port of it for each of them.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PublicRange {
-    /// The address; `0.0.0.0` or `::` for all that the host has.
-    pub address: IpAddr,
+    /// The address, or `0.0.0.0` or `::` for all addresses. Default: all addresses if there is a name, otherwise the
+    /// address that faces the allowed networks.
+    pub address: Option<IpAddr>,
     /// The first port.
     pub first: u16,
     /// The last port.
@@ -47,15 +49,35 @@ pub struct PublicRange {
 }
 
 impl PublicRange {
-    /// The first port that is free.
-    pub fn propose(&self, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+    /// Whether the address is chosen from the host's routes.
+    pub fn detects_address(&self) -> bool {
+        self.address.is_none() && self.name.is_none()
+    }
+
+    fn address_for(&self, allowed: &[IpNet]) -> Result<IpAddr, Error> {
+        if self.detects_address() {
+            let reason = "this host has no route to the allowed networks; add a route or set `internet.address`";
+            return routes::address_facing(allowed).ok_or_else(|| Error::NoPublicAddress { reason: reason.to_owned() });
+        }
+        let has_v6 = allowed.iter().any(|network| network.addr().is_ipv6());
+        Ok(self.address.unwrap_or(if has_v6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }))
+    }
+
+    /// Returns the first free port on the address for the `allowed` networks.
+    pub fn propose(&self, allowed: &[IpNet], taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+        let address = self.address_for(allowed)?;
+        // By port alone: a listener on all addresses conflicts with one on any address.
+        let taken: HashSet<u16> = taken.iter().map(SocketAddr::port).collect();
         let mut refused = None;
-        for listen in (self.first..=self.last).map(|port| SocketAddr::from((self.address, port))) {
-            if taken.contains(&listen) {
+        for listen in (self.first..=self.last).map(|port| SocketAddr::from((address, port))) {
+            if taken.contains(&listen.port()) {
                 continue;
             }
             match TcpListener::bind(listen) {
-                Ok(_) => return Ok(PublicAddress { listen, name: self.name.clone(), opened: false }),
+                Ok(_) => {
+                    let found = PublicAddress::new(listen, self.name.clone());
+                    return Ok(PublicAddress { detected: self.detects_address(), advertised_alone: true, ..found });
+                }
                 Err(error) => refused = Some((listen, error)),
             }
         }
@@ -216,13 +238,25 @@ mod tests {
     async fn a_public_port_that_is_recorded_or_in_use_is_passed_over() {
         let in_use = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = in_use.local_addr().unwrap().port();
-        let range = |last| PublicRange { address: Ipv4Addr::LOCALHOST.into(), first: port, last, name: None };
-        assert!(matches!(range(port).propose(&BTreeSet::new()), Err(Error::Io { .. })));
+        let range = |last| PublicRange { address: Some(Ipv4Addr::LOCALHOST.into()), first: port, last, name: None };
+        assert!(matches!(range(port).propose(&[], &BTreeSet::new()), Err(Error::Io { .. })));
         let taken = BTreeSet::from([SocketAddr::from((Ipv4Addr::LOCALHOST, port))]);
-        assert!(matches!(range(port).propose(&taken), Err(Error::NoPublicAddress { .. })));
+        assert!(matches!(range(port).propose(&[], &taken), Err(Error::NoPublicAddress { .. })));
         drop(in_use);
-        until(async || range(port).propose(&BTreeSet::new()).is_ok_and(|found| found.listen.port() == port)).await;
-        assert!(range(u16::MAX).propose(&taken).is_ok_and(|found| found.listen.port() > port) || port == u16::MAX);
+        until(async || range(port).propose(&[], &BTreeSet::new()).is_ok_and(|found| found.listen.port() == port)).await;
+        assert!(range(u16::MAX).propose(&[], &taken).is_ok_and(|found| found.listen.port() > port) || port == u16::MAX);
+    }
+
+    #[test]
+    fn settings_win_over_the_detected_address() {
+        let chosen = |address: Option<&str>, name: Option<&str>, allowed: &str| {
+            let (address, name) = (address.map(|text| text.parse().unwrap()), name.map(str::to_owned));
+            let range = PublicRange { address, first: 1024, last: 1024, name };
+            range.address_for(&[allowed.parse().unwrap()]).unwrap().to_string()
+        };
+        assert_eq!(chosen(Some("192.0.2.1"), None, "127.0.0.0/8"), "192.0.2.1");
+        assert_eq!(chosen(None, Some("etcd.example.com"), "127.0.0.0/8"), "0.0.0.0");
+        assert_eq!(chosen(None, Some("etcd.example.com"), "2001:db8::/32"), "::");
     }
 
     #[test]

@@ -8,7 +8,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, internet::PublicAddress};
+use cetcd_core::{InstanceId, instance::Internet, internet::PublicAddress};
 use cetcd_endpoint::files::{Limits, RouteStatus};
 use tokio::sync::broadcast;
 
@@ -55,9 +55,9 @@ impl Endpoints for ProcessEndpoints {
         self.addresses.propose(&self.options.networks, subnet_id, taken)
     }
 
-    async fn place_public(&self, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
-        let none = || Error::NoPublicAddress { reason: "set `internet.address` and `internet.ports`".to_owned() };
-        self.options.internet.as_ref().ok_or_else(none)?.propose(taken)
+    async fn place_public(&self, wanted: &Internet, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+        let none = || Error::NoPublicAddress { reason: "`internet.enabled` is false".to_owned() };
+        self.options.internet.as_ref().ok_or_else(none)?.propose(&wanted.allowed, taken)
     }
 
     async fn ensure(&self, spec: &EndpointSpec) -> Result<(), Error> {

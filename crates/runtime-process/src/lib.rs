@@ -3,7 +3,7 @@
 //!
 //! ```text
 //! root/address-block                         the B of 127.B.0.0/16
-//! root/members/{instance}/{ordinal}/         data/ tls/ log/ process.json limits.json
+//! root/members/{instance}/{ordinal}/         data/ tls/ log/ process.json limits.json advertised.json
 //! root/snapshots/{instance}/                 taken before upgrades
 //! root/aside/{instance}/{label}-{ordinal}/   data in quarantine: no member starts from it any more
 //! root/replaced/{instance}/{token}/          what a restore replaced, by ordinal
@@ -37,6 +37,7 @@ mod members;
 mod quarantine;
 mod record;
 mod replace;
+mod routes;
 mod space;
 mod spawn;
 mod supervised;
@@ -62,6 +63,7 @@ pub use self::{
     launcher::{LaunchError, Launcher, MemberToMake},
     logs::keep_small,
     members::ProcessMembers,
+    routes::address_facing,
     spawn::exec_session,
     workloads::{ProcessWorkloads, WorkloadOptions},
 };

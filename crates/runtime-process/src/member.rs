@@ -55,6 +55,8 @@ pub struct Member {
     measured: tokio::sync::Mutex<Option<(Instant, u64)>>,
     /// By which of the launcher's revisions this service started it; 0 where an earlier run of the service did.
     launched: AtomicU32,
+    /// The client URLs of its last start, if they are known.
+    advertised: Mutex<Option<Vec<String>>>,
     /// The length of its log at its last start; 0 if an earlier run of the service started it.
     log_start: AtomicU64,
     sampler: Arc<Mutex<Sampler>>,
@@ -87,6 +89,7 @@ impl Member {
         let (changes, of) = (Arc::clone(changes), instance.clone());
         let log = dir.join("log").join("etcd.log");
         let limits = std::fs::read(limits_path(&dir)).ok().and_then(|text| serde_json::from_slice(&text).ok());
+        let advertised = std::fs::read(advertised_path(&dir)).ok().and_then(|text| serde_json::from_slice(&text).ok());
         Arc::new(Self {
             process: Supervised::new(name.clone(), program.to_owned(), dir, log, clock, move || changes.bump(&of)),
             name,
@@ -96,6 +99,7 @@ impl Member {
             certificates: Arc::default(),
             measured: tokio::sync::Mutex::new(None),
             launched: AtomicU32::new(0),
+            advertised: Mutex::new(advertised),
             log_start: AtomicU64::new(0),
             sampler: Arc::default(),
             file_check: FileCheck::default(),
@@ -166,6 +170,7 @@ impl Member {
                 self.process.forget_quick_exits();
             }
             self.note_revision(tools.launcher.revision()).await;
+            self.note_advertised(&spec.advertised).await;
             let log = self.log().to_owned();
             let length = blocking(move || std::fs::metadata(log)).await.map_or(0, |log| log.len());
             self.log_start.store(length, Ordering::Relaxed);
@@ -193,6 +198,18 @@ impl Member {
         });
         if let Err(error) = noted.await {
             warn!(member = self.name, %error, "cannot save which configuration the member was started with; starting it anyway");
+        }
+    }
+
+    /// Records the client URLs that the member is started with. A full disk must not keep it down.
+    async fn note_advertised(&self, urls: &[String]) {
+        let former = self.advertised.lock().unwrap_or_else(PoisonError::into_inner).replace(urls.to_vec());
+        if former.as_deref() == Some(urls) {
+            return;
+        }
+        let (path, urls) = (advertised_path(self.dir()), urls.to_vec());
+        if let Err(error) = blocking(move || write_atomically(&path, &serde_json::to_vec(&urls)?, false)).await {
+            warn!(member = self.name, %error, "cannot save the member's client URLs; starting it anyway");
         }
     }
 
@@ -362,6 +379,7 @@ impl Member {
         };
         let damage = self.file_check.damage(process, at, etcd).await;
         let liveness = self.liveness(cgroup_root).await;
+        let advertised = self.advertised.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner);
         MemberView {
             ordinal: self.ordinal,
@@ -370,6 +388,9 @@ impl Member {
             restored,
             outdated: launched < etcd.revision(),
             started_with,
+            // Empty if a control plane of an earlier release had this agent start it.
+            advertised: advertised.filter(|urls| !urls.is_empty()),
+            node: None,
             doubt,
             presents: print,
             shown: validity.flatten(),
@@ -487,6 +508,10 @@ fn launched(path: &Path) -> u32 {
 /// Where it is kept by which of the launcher's revisions a member was started.
 fn revision_path(dir: &Path) -> PathBuf {
     dir.join("started-by-revision")
+}
+
+fn advertised_path(dir: &Path) -> PathBuf {
+    dir.join("advertised.json")
 }
 
 fn limits_path(dir: &Path) -> PathBuf {

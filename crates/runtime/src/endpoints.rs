@@ -9,6 +9,7 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     InstanceId,
+    instance::Internet,
     internet::{PublicAddress, PublicRoute},
     observed::ObservedPublic,
 };
@@ -26,8 +27,8 @@ pub trait Endpoints: Send + Sync + 'static {
     /// `taken`, and nothing else uses it. The caller records it, which decides between two that found the same.
     async fn place(&self, subnet_id: &str, taken: &BTreeSet<SocketAddr>) -> Result<Placement, Error>;
 
-    /// Finds a free public address: none of `taken`, and nothing listens there. An error where none is configured or left.
-    async fn place_public(&self, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error>;
+    /// Finds a public address for the clients that `wanted` allows. It is not in `taken`, and nothing listens there.
+    async fn place_public(&self, wanted: &Internet, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error>;
 
     /// Sees to it that the endpoint listens at `spec.listen` and passes connections to `spec.backends` and no
     /// others. Answers once it does, and once no network is let in any more that `spec.public` does not allow; that it

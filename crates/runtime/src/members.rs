@@ -174,6 +174,12 @@ pub struct MemberView {
     pub outdated: bool,
     /// What its process was last started with ([`cetcd_core::instance::RunConfig::line`]).
     pub started_with: Option<String>,
+    /// The client URLs that it was last started with. `None` if an earlier release started it.
+    #[serde(default)]
+    pub advertised: Option<Vec<String>>,
+    /// The Kubernetes node of its pod.
+    #[serde(default)]
+    pub node: Option<String>,
     /// Why something else of it could not be read: what follows from that is not known either.
     pub doubt: Option<Doubt>,
     /// What its files present and refuse; `None` where they cannot be read whole.
@@ -210,6 +216,8 @@ impl MemberView {
             restored: None,
             outdated: false,
             started_with: None,
+            advertised: None,
+            node: None,
             doubt: None,
             presents: None,
             shown: None,

@@ -414,6 +414,7 @@ fn service(
             instances_per_region: settings.limits.instances_per_region,
             public_ports: settings.internet.range()?.map_or(0, |range| usize::from(range.last - range.first) + 1),
         },
+        routes: options::host_routes(settings)?,
         charging: settings.charging.charges()?,
         overlap_seconds: settings.certificates.overlap_seconds.into(),
         prometheus: watching::catalogue(settings)?,

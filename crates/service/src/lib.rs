@@ -21,6 +21,7 @@ mod dispatch;
 mod dry_run;
 mod error;
 mod handlers;
+mod host_routes;
 mod member_logs;
 mod service;
 #[cfg(test)]
@@ -46,6 +47,7 @@ pub use handlers::{
         prometheus::PrometheusCatalogue,
     },
 };
+pub use host_routes::HostRoutes;
 pub use member_logs::{LogError, MemberLogs};
 pub use service::{Limits, Service};
 pub use tickets::{STREAM_PATH, Tickets};

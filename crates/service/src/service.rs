@@ -10,8 +10,8 @@ use cetcd_monitor::Monitor;
 use cetcd_store::{seal::Sealer, view::View};
 
 use crate::{
-    Accounts, AuditOptions, BackupStorage, Charging, KeyAccess, MemberLogs, PrometheusCatalogue, Queues, RequestStore,
-    Tickets, Timer,
+    Accounts, AuditOptions, BackupStorage, Charging, HostRoutes, KeyAccess, MemberLogs, PrometheusCatalogue, Queues,
+    RequestStore, Tickets, Timer,
 };
 
 /// What an account may have.
@@ -73,6 +73,8 @@ pub struct Service {
     pub tickets: Arc<Tickets>,
     /// What an account may have.
     pub limits: Limits,
+    /// The routes that public addresses are chosen from. `None` if the settings name an address, or an agent chooses it.
+    pub routes: Option<Arc<dyn HostRoutes>>,
     /// What instances cost, and how long they stay after their lease.
     pub charging: Charging,
     /// How long both CAs are good in a rotation of credentials where a request does not say, in seconds.

@@ -156,6 +156,7 @@ pub(crate) struct Launch {
     pub client_cert_auth: bool,
     /// All that it was started with, in one line.
     pub line: String,
+    pub advertised: Vec<String>,
     /// Which CAs it trusts.
     pub trusts: String,
     /// The CAs of peers that it read.
@@ -273,6 +274,7 @@ impl Host {
             version: spec.run.version.clone(),
             client_cert_auth: spec.run.security.client_cert_auth,
             line: spec.line(),
+            advertised: spec.advertised.clone(),
             trusts: spec.certificates.ca.clone(),
             trusts_peers: spec.certificates.peer_ca.clone(),
             release: self.release,

@@ -13,6 +13,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     backup::{RestoreFindings, RestoreTest},
     disk::Disk,
+    instance::Internet,
     internet::PublicAddress,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
@@ -143,8 +144,8 @@ impl Endpoints for Remote {
         self.call(Call::PlaceEndpoint { subnet: subnet_id.to_owned(), taken: taken.clone() }).await
     }
 
-    async fn place_public(&self, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
-        self.call(Call::PlacePublic { taken: taken.clone() }).await
+    async fn place_public(&self, wanted: &Internet, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+        self.call(Call::PlacePublic { wanted: wanted.clone(), taken: taken.clone() }).await
     }
 
     async fn ensure(&self, spec: &EndpointSpec) -> Result<(), Error> {

@@ -1,8 +1,8 @@
 //! The life of an instance: create, list, resize, upgrade, delete.
 
 use crate::structures::{
-    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCondition, EtcdHealthSummary, EtcdSurvivor,
-    Filter,
+    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCondition, EtcdHealthSummary, EtcdSharedHost,
+    EtcdSurvivor, Filter,
 };
 use crate::values::ChargeType;
 
@@ -40,6 +40,10 @@ action! {
             "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("50");
             /// Whether deletion protection is on.
             "DeletionProtection" deletion_protection: Option<bool> => example("true");
+            /// Opens a public endpoint to these networks, as EnableEtcdInternet does: at most 32 CIDR blocks or single
+            /// addresses. Needs `Https` and `ClientCertAuth`. This parameter is a cetcd extension.
+            "AllowedNetworks" allowed_networks: Option<Vec<String>> => items(0, 32), length(1, 64),
+                example("[\"10.0.0.0/8\"]");
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.
@@ -158,9 +162,12 @@ action! {
             "StaleSince" stale_since: Option<String> => example("2026-11-23T10:00:00Z");
             /// Whether every member is confirmed to have lost its data, so that only a restore brings the instance back.
             "DataLost" data_lost: bool => example("false");
+            /// The hosts or Kubernetes nodes that run more than one member. Such members fail together, whatever their
+            /// zones are.
+            "SharedHosts" shared_hosts: Option<Vec<EtcdSharedHost>>;
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -3,7 +3,7 @@
 
 action! {
     /// Opens a public endpoint for an instance in addition to its private one, or replaces the list of networks allowed
-    /// to use it.
+    /// to use it. Opening the endpoint restarts the members one at a time, so that they advertise it.
     changes EnableEtcdInternet in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -26,7 +26,8 @@ action! {
 }
 
 action! {
-    /// Closes the public endpoint of an instance, drops its connections and releases its address.
+    /// Closes the public endpoint of an instance, drops its connections and releases its address. The members
+    /// are restarted one at a time, so that they no longer advertise it.
     changes DisableEtcdInternet in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,
@@ -58,12 +59,14 @@ action! {
             "Open" open: bool => example("true");
             /// Public address for clients. Null until an address is assigned.
             "Endpoint" endpoint: Option<String> => example("https://etcd.example.com:32000");
+            /// Whether cetcd chose the IP address from the host's routes, because the server's settings name none.
+            "AddressDetected" address_detected: bool => example("false");
             /// The networks allowed to connect.
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => example("[\"203.0.113.0/24\"]");
             /// Why the endpoint is not open although public access is enabled. Empty otherwise.
             "Reason" reason: String => example("");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Enabled":true,"Open":true,"Endpoint":"https://etcd.example.com:32000","AllowedNetworks":["203.0.113.0/24"],"Reason":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Enabled":true,"Open":true,"Endpoint":"https://etcd.example.com:32000","AddressDetected":false,"AllowedNetworks":["203.0.113.0/24"],"Reason":"","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

@@ -49,6 +49,20 @@ structure! {
 }
 
 structure! {
+    /// A host or Kubernetes node that runs several members of an instance. This structure is a cetcd extension.
+    out EtcdSharedHost {
+        /// Name of the Kubernetes node. Null if the members are processes on one host.
+        "Node" node: Option<String> => example("node-1");
+        /// Names of the members.
+        "Members" members: Option<Vec<String>> => example("[\"etcd-abcd1234-etcd-0\",\"etcd-abcd1234-etcd-1\"]");
+        /// Whether the cluster loses quorum if this host fails.
+        "LosesQuorum" loses_quorum: bool => example("true");
+        /// The same facts as a sentence, in the language of the request.
+        "Summary" summary: String => example("2 of 3 members run on the node node-1. If it fails, the cluster loses quorum.");
+    }
+}
+
+structure! {
     /// A one-line health summary of an instance. This structure is a cetcd extension.
     out EtcdHealthSummary {
         /// ID of the instance.

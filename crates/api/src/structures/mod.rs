@@ -18,7 +18,8 @@ pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreT
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
 pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};
 pub use health::{
-    EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSilence, EtcdSurvivor,
+    EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,
+    EtcdSurvivor,
 };
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,

@@ -78,6 +78,7 @@ impl TestMember {
             client,
             peer,
             start: Start::Existing,
+            advertised: Vec::new(),
             initial_cluster: format!("{name}=https://{peer}"),
             token: "drill".to_owned(),
             certificates,

@@ -49,11 +49,12 @@ impl Tools {
         run(command, &files.dir).await
     }
 
-    /// `etcdctl defrag --cluster`; returns how many seconds it took.
-    pub async fn defragment(&self, member: SocketAddr, files: &Files) -> Result<f64> {
+    /// Does what `etcdctl defrag --cluster` does on a plain cluster, and returns how many seconds it took. The flag itself
+    /// would defragment twice as often here, because members also advertise the endpoint.
+    pub async fn defragment(&self, members: &[SocketAddr], files: &Files) -> Result<f64> {
         let mut command = Command::new(&self.etcdctl);
-        command.arg(format!("--endpoints=https://{member}")).args(files.flags());
-        command.args(["--command-timeout=10m", "defrag", "--cluster"]);
+        command.args(members.iter().map(|member| format!("--endpoints=https://{member}"))).args(files.flags());
+        command.args(["--command-timeout=10m", "defrag"]);
         run(command, &files.dir).await
     }
 

@@ -16,6 +16,7 @@ use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId, Status,
     backup::{RestoreFindings, RestoreTest},
+    instance::Internet,
     internet::PublicAddress,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     membership::{founded_cluster, founder_id},
@@ -255,6 +256,8 @@ impl cetcd_runtime::Members for Members {
                 data: Presence::Present,
                 restored: None,
                 outdated: false,
+                advertised: None,
+                node: None,
                 started_with,
                 doubt: None,
                 presents: locked(&self.presented).get(&(instance.clone(), record.ordinal)).cloned(),
@@ -292,7 +295,7 @@ impl Endpoints for Members {
         Ok(self.free_place(taken))
     }
 
-    async fn place_public(&self, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+    async fn place_public(&self, _: &Internet, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
         Err(Error::NoPublicAddress { reason: "members are simulated".to_owned() })
     }
 

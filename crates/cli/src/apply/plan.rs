@@ -75,10 +75,11 @@ const FIELDS: [(&[&str], Changed); 22] = [
 ];
 
 /// Fields that count at the creation only, and the command that changes each later.
-pub const AT_CREATION: [(&[&str], &str); 3] = [
+pub const AT_CREATION: [(&[&str], &str); 4] = [
     (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd policy"),
     (&[CREATE.advanced_settings.name, ADVANCED.monitor_settings.name], "cetcd prometheus"),
     (&[CREATE.charge_prepaid.name], "cetcd renew"),
+    (&[CREATE.allowed_networks.name], "cetcd internet enable"),
 ];
 
 /// A field that is not as the document has it.

@@ -78,6 +78,8 @@ pub(super) async fn observe(
         restored: view.as_ref().and_then(|view| view.restored.clone()),
         outdated: view.as_ref().is_some_and(|view| view.outdated),
         started_with: view.as_ref().and_then(|view| view.started_with.clone()),
+        advertised: view.as_ref().and_then(|view| view.advertised.clone()),
+        node: view.as_ref().and_then(|view| view.node.clone()),
         doubt: view.as_ref().and_then(|view| view.doubt.clone()),
         presents: presents.unwrap_or_default(),
         health,

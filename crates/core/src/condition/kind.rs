@@ -81,8 +81,8 @@ conditions! {
     PublicAddressServing {
         Warning, alert: "EtcdPublicAddressDown", next: "cetcd get ID",
         trouble: "the public address is down" / "公网地址不可用",
-        advice: "Check that the host still has the IP address set in `internet.address` and that no other process is using the port. To get a different port, call DisableEtcdInternet and then EnableEtcdInternet."
-            / "请确认主机仍有 `internet.address` 所设的地址，且该端口未被占用。先后执行 DisableEtcdInternet 和 EnableEtcdInternet 可更换端口。",
+        advice: "Check that the host still has this IP address and that no other process is using the port. If the host's address has changed, call DisableEtcdInternet and then EnableEtcdInternet, and give clients the new address."
+            / "请确认主机仍持有该 IP 地址，且端口未被其他进程占用。如果主机地址已改变，请先调用 DisableEtcdInternet，再调用 EnableEtcdInternet，并让客户端改用新地址。",
     }
     /// More clients can connect.
     ConnectionsLeft {

@@ -1,6 +1,6 @@
 //! The beginning and the end of an instance: up to the moment when its cluster has an ID, and its deletion.
 
-use super::{Action, Fact, Inputs, ObservedMember, Plan, Process, certificates, restart, unresponsive};
+use super::{Action, Fact, Inputs, ObservedMember, Plan, Process, certificates, internet, restart, unresponsive};
 use crate::{Instance, Status, membership::founded_cluster, slots::slots, status::Lack};
 
 /// Nothing that serves a client or runs may be left when its data goes, and nothing at all when the records go.
@@ -50,7 +50,8 @@ pub(super) fn create(inputs: &Inputs<'_>) -> Option<Plan> {
             observed.members.iter().find_map(|member| Some((member.ordinal, member.serving()?)))?;
         Some(Action::LatchCluster { cluster_id: serving.cluster_id }.because(Fact::FounderServes { ordinal }))
     };
-    prepare(inputs)
+    internet::reserve_for_founders(inputs)
+        .or_else(|| prepare(inputs))
         .or_else(latch)
         .or_else(|| latch_unseen(inputs))
         .or_else(|| unresponsive::restart_founder(inputs))

@@ -20,6 +20,15 @@ pub(super) fn route(inputs: &Inputs<'_>) -> Option<PublicRoute> {
         .then(|| PublicRoute { listen, allowed: wanted.allowed.clone() })
 }
 
+/// Reserves the public address of a new instance first, so that its members advertise it from their first start. A load
+/// balancer can take minutes, so members on Kubernetes do not wait for it.
+pub(super) fn reserve_for_founders(inputs: &Inputs<'_>) -> Option<Plan> {
+    let spec = &inputs.instance.spec;
+    let is_missing = spec.cluster.internet.is_some() && inputs.status.public.is_none();
+    (is_missing && spec.hosting.is_process() && !inputs.status.may_have_formed)
+        .then(|| Action::ReservePublicAddress.because(Fact::PublicAddressMissing))
+}
+
 /// Reserves a public address, or gives it back, and waits until clients were let in there once.
 pub(super) fn settle(inputs: &Inputs<'_>) -> Option<Plan> {
     match (&inputs.instance.spec.cluster.internet, &inputs.status.public) {

@@ -2,7 +2,7 @@
 //! each back and serving before the next.
 
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, restart};
-use crate::{EtcdVersion, instance::RunConfig, operation::OperationKind};
+use crate::{EtcdVersion, instance::RunConfig, internet::advertised_urls, operation::OperationKind};
 
 /// A member that ended so many times in a row gets what is desired now.
 const ENDS: u32 = 3;
@@ -63,7 +63,7 @@ fn why(inputs: &Inputs<'_>, record: &MemberRecord, wanted: &Wanted) -> Fact {
         return Fact::RunsOtherVersion { ordinal, runs, wanted };
     }
     let member = inputs.observed.member(ordinal);
-    if member.is_some_and(|member| wanted.differs(record, member)) {
+    if member.is_some_and(|member| wanted.differs(record, member) || advertises_other_urls(inputs, record, member)) {
         Fact::RunsWithOtherSettings { ordinal }
     } else if inputs.is_requested(OperationKind::RestartMembers, ordinal) {
         Fact::Requested
@@ -123,8 +123,15 @@ pub(super) fn next<'a>(inputs: &Inputs<'a>) -> Option<&'a MemberRecord> {
 /// or a person asked for it.
 fn is_pending(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember, wanted: &Wanted) -> bool {
     wanted.differs(record, member)
+        || advertises_other_urls(inputs, record, member)
         || (member.outdated && inputs.may_refresh)
         || inputs.is_requested(OperationKind::RestartMembers, record.ordinal)
+}
+
+/// Whether the public address was opened or closed since the member started. A member that an earlier release started reports
+/// no URLs, and waits for the maintenance window.
+fn advertises_other_urls(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    member.advertised.as_ref().is_some_and(|urls| *urls != advertised_urls(inputs.instance, inputs.status, record))
 }
 
 /// Whether the roll moves a member to a later version. On the way back from one that failed nothing is secured anew.

@@ -1,12 +1,13 @@
 //! The options of the service's parts, as they follow from the settings.
 
-use std::path::Path;
+use std::{path::Path, sync::Arc};
 
 use anyhow::{Context, Result, bail};
 use cetcd_core::instance::Resources;
 use cetcd_etcd::versions::Versions;
 use cetcd_runtime_process::{self as process, AddressMode, CommandLine};
-use cetcd_service::AuditOptions;
+use cetcd_service::{AuditOptions, HostRoutes};
+use ipnet::IpNet;
 
 use super::AUDIT_FILE;
 use crate::settings::Settings;
@@ -29,6 +30,20 @@ pub fn versions(settings: &Settings) -> Result<Versions> {
 pub fn endpoint_command(options: &process::Options) -> Result<CommandLine> {
     let dir = process::endpoint_dir(&options.root);
     own_command(&["endpoint", "--dir", dir.to_str().context("the path of the data directory must be valid UTF-8")?])
+}
+
+struct LocalRoutes;
+
+impl HostRoutes for LocalRoutes {
+    fn reaches(&self, networks: &[IpNet]) -> bool {
+        process::address_facing(networks).is_some()
+    }
+}
+
+/// The routes of this machine, if public addresses are chosen from them.
+pub(super) fn host_routes(settings: &Settings) -> Result<Option<Arc<dyn HostRoutes>>> {
+    let detects = settings.internet.range()?.is_some_and(|range| range.detects_address());
+    Ok((detects && settings.runtime.remote()?.is_none()).then(|| Arc::new(LocalRoutes) as _))
 }
 
 /// How members and the endpoint are run as processes of this machine.

@@ -6,12 +6,16 @@ use anyhow::{Context, Result, bail};
 use cetcd_runtime_process::PublicRange;
 use serde::Deserialize;
 
-/// Where instances can be reached from outside: an address of this host, a port of it for each of them. Nowhere unless
-/// both are set.
-#[derive(Debug, Clone, Default, Deserialize)]
+/// Clear of the ephemeral ports of Linux and of the node ports of Kubernetes.
+const DEFAULT_PORTS: &str = "23790-24789";
+
+/// The public addresses of instances: an address of this host, and a port for each instance.
+#[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Internet {
-    /// The address that the endpoint listens at; `0.0.0.0` or `::` for all that the host has.
+    /// Whether instances on this host may get a public address.
+    pub enabled: bool,
+    /// The address that the endpoint listens on. See [`PublicRange::address`].
     pub address: Option<IpAddr>,
     /// The ports that are given to instances, such as `32000-32999`.
     pub ports: Option<String>,
@@ -19,14 +23,16 @@ pub struct Internet {
     pub name: Option<String>,
 }
 
+impl Default for Internet {
+    fn default() -> Self {
+        Self { enabled: true, address: None, ports: None, name: None }
+    }
+}
+
 impl Internet {
-    /// The range, where there is one.
+    /// Validates the settings. Returns `None` if public addresses are turned off.
     pub fn range(&self) -> Result<Option<PublicRange>> {
-        let (address, ports) = match (self.address, &self.ports) {
-            (None, None) if self.name.is_none() => return Ok(None),
-            (Some(address), Some(ports)) => (address, ports),
-            _ => bail!("`internet.address` and `internet.ports` must be set together, and `internet.name` needs both"),
-        };
+        let ports = self.ports.as_deref().unwrap_or(DEFAULT_PORTS);
         let wrong =
             || format!("`internet.ports` must be a range such as 32000-32999, within 1024-65535 (got {ports:?})");
         let (first, last) = ports.split_once('-').with_context(wrong)?;
@@ -38,12 +44,12 @@ impl Internet {
         if let Some(name) = &self.name {
             cetcd_pki::check_dns_name(name).context("`internet.name`")?;
         }
-        if address.is_unspecified() && self.name.is_none() {
+        if let Some(address) = self.address.filter(|address| address.is_unspecified() && self.name.is_none()) {
             bail!(
                 "`internet.address` is {address}, which clients cannot connect to. Set `internet.name` to the host \
                  name that they should use"
             );
         }
-        Ok(Some(PublicRange { address, first, last, name: self.name.clone() }))
+        Ok(self.enabled.then(|| PublicRange { address: self.address, first, last, name: self.name.clone() }))
     }
 }

@@ -49,18 +49,20 @@ fn keys_are_no_ones_to_read_unless_that_is_set() {
 }
 
 #[test]
-fn a_public_address_takes_ports_and_one_that_is_all_of_them_a_name() {
+fn public_range_has_defaults_and_wildcard_needs_a_name() {
     let range = |vars: &[(&str, &str)]| {
         let vars: Vec<_> = vars.iter().map(|(name, value)| (format!("CETCD_INTERNET_{name}"), *value)).collect();
         let vars: Vec<(&str, &str)> = vars.iter().map(|(name, value)| (name.as_str(), *value)).collect();
         load(None, environment(&vars), Flags::default()).map(|settings| settings.internet.range().unwrap())
     };
-    assert_eq!(range(&[]).unwrap(), None);
+    let default = range(&[]).unwrap().unwrap();
+    assert_eq!((default.address, default.first, default.last), (None, 23_790, 24_789));
+    assert_eq!(range(&[("ENABLED", "false")]).unwrap(), None);
     let (address, ports) = (("ADDRESS", "192.0.2.1"), ("PORTS", "32000-32001"));
     let found = range(&[address, ports]).unwrap().unwrap();
-    assert_eq!((found.address.to_string().as_str(), found.first, found.last), ("192.0.2.1", 32_000, 32_001));
-    for wrong in [&[address][..], &[ports], &[("NAME", "etcd.example.com")]] {
-        assert!(range(wrong).unwrap_err().to_string().contains("must be set together"));
+    assert_eq!((found.address.unwrap().to_string().as_str(), found.first, found.last), ("192.0.2.1", 32_000, 32_001));
+    for (alone, detects) in [(address, false), (ports, true), (("NAME", "etcd.example.com"), false)] {
+        assert_eq!(range(&[alone]).unwrap().unwrap().detects_address(), detects, "{alone:?}");
     }
     for ports in ["32000", "5-9", "33000-32000", "a-b", "1024-99999"] {
         assert!(range(&[address, ("PORTS", ports)]).is_err(), "{ports}");

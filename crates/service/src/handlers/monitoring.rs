@@ -6,4 +6,5 @@ pub(crate) mod health;
 pub(crate) mod metrics;
 pub(crate) mod prometheus;
 pub(crate) mod selection;
+mod shared_hosts;
 pub(crate) mod silences;

@@ -6,7 +6,12 @@ use cetcd_api::{
         DescribeEtcdHealth, DescribeEtcdHealthRequest, DescribeEtcdHealthSummary, DescribeEtcdHealthSummaryRequest,
     },
 };
-use cetcd_core::condition::{self, ConditionKind};
+use cetcd_core::{
+    condition::{self, ConditionKind},
+    instance::Hosting,
+    network::{EndpointKind, OnKubernetes},
+};
+use cetcd_store::{Txn, records};
 
 use super::{Bench, at, elsewhere, refusal, running, stranger};
 
@@ -75,4 +80,29 @@ async fn the_health_of_another_accounts_instance_is_not_reported() {
     for other in [stranger(), elsewhere()] {
         refusal(bench.ask_as::<DescribeEtcdHealth>(&other, about(&id)).await, Code::ResourceNotFound);
     }
+}
+
+#[tokio::test]
+async fn members_that_share_a_host_or_node_are_reported() {
+    let bench = Bench::new().await;
+    let id = bench.made().await;
+    let shared = async |nodes: &[Option<&str>]| {
+        let mut status = running(nodes.len().try_into().unwrap());
+        status.members.iter_mut().zip(nodes).for_each(|(member, node)| member.node = node.map(str::to_owned));
+        bench.set_status(&id, &status).await;
+        let hosts = bench.ask::<DescribeEtcdHealth>(about(&id)).await.unwrap().shared_hosts.unwrap();
+        hosts.into_iter().map(|host| (host.node, host.members.unwrap().len(), host.loses_quorum)).collect::<Vec<_>>()
+    };
+    assert_eq!(shared(&[None]).await, []);
+    assert_eq!(shared(&[None; 3]).await, [(None, 3, true)]);
+
+    let mut instance = bench.instance(&id).await;
+    let on = OnKubernetes { namespace: "etcd".to_owned(), endpoint: EndpointKind::default() };
+    instance.spec.hosting = Hosting::Kubernetes(on);
+    bench.write(Txn::new().then(records::put_instance(&instance))).await;
+    let [a, b, c] = ["a", "b", "c"].map(Some);
+    assert_eq!(shared(&[a, b, c]).await, []);
+    assert_eq!(shared(&[a, None, None]).await, []);
+    assert_eq!(shared(&[a, b, a]).await, [(Some("a".to_owned()), 2, true)]);
+    assert_eq!(shared(&[a, a, b, c, None]).await, [(Some("a".to_owned()), 2, false)]);
 }

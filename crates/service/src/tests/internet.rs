@@ -1,9 +1,9 @@
 //! Opening an instance to the public: which caller may, to which networks, and what is refused.
 
 use cetcd_api::actions::{
-    DescribeEtcdInternet, DescribeEtcdInternetRequest, DescribeEtcdInternetResponse, DisableEtcdAuth,
-    DisableEtcdAuthRequest, DisableEtcdInternet, DisableEtcdInternetRequest, EnableEtcdInternet,
-    EnableEtcdInternetRequest,
+    CreateEtcdInstance, CreateEtcdInstanceRequest, DescribeEtcdInternet, DescribeEtcdInternetRequest,
+    DescribeEtcdInternetResponse, DisableEtcdAuth, DisableEtcdAuthRequest, DisableEtcdInternet,
+    DisableEtcdInternetRequest, EnableEtcdInternet, EnableEtcdInternetRequest,
 };
 use cetcd_core::{
     condition::{Condition, ConditionKind},
@@ -91,10 +91,10 @@ async fn what_is_no_network_is_refused_by_its_place() {
 }
 
 #[tokio::test]
-async fn without_a_configured_address_the_refusal_names_the_settings() {
+async fn refusal_names_the_setting_if_public_access_is_off() {
     let (bench, id) = made(0).await;
     let text = refusal(bench.enable(&id, &["10.0.0.0/8"]).await, Code::UnsupportedOperation);
-    assert!(text.contains("`internet.address`") && text.contains("`internet.ports`"), "{text}");
+    assert!(text.contains("`internet.enabled`"), "{text}");
     bench.disable(&id).await.unwrap();
     assert!(bench.service.changing_task(&id).is_none(), "what is closed is closed");
 }
@@ -182,7 +182,7 @@ async fn how_to_reach_it_is_distinguished_from_the_request_to_the_end() {
     let shown = bench.internet(&id).await;
     assert_eq!((shown.enabled, shown.open, shown.endpoint), (true, false, None));
     let name = Some("etcd.example.com".to_owned());
-    let address = PublicAddress { listen: "192.0.2.1:32000".parse().unwrap(), name, opened: true };
+    let address = PublicAddress { opened: true, ..PublicAddress::new("192.0.2.1:32000".parse().unwrap(), name) };
     let condition =
         |holds, reason: &str| Condition::new(ConditionKind::PublicAddressServing, holds, reason.to_owned(), at(1));
     let status = |condition| Status { public: Some(address.clone()), conditions: vec![condition], ..running(3) };
@@ -193,4 +193,27 @@ async fn how_to_reach_it_is_distinguished_from_the_request_to_the_end() {
     bench.set_status(&id, &status(condition(false, "cannot listen"))).await;
     let shown = bench.internet(&id).await;
     assert_eq!((shown.open, shown.reason.as_str()), (false, "cannot listen"));
+}
+
+fn creation_allowing(network: &str) -> CreateEtcdInstanceRequest {
+    CreateEtcdInstanceRequest { allowed_networks: Some(vec![network.to_owned()]), ..creation() }
+}
+
+#[tokio::test]
+async fn creation_with_allowed_networks_takes_a_public_port() {
+    let bench = Bench::with_limits(Limits { public_ports: 1, ..Limits::default() }).await;
+    refusal(bench.ask::<CreateEtcdInstance>(creation_allowing("10.0.0.1/8")).await, Code::InvalidParameterValue);
+    let created = bench.ask::<CreateEtcdInstance>(creation_allowing("10.0.0.0/8")).await.unwrap();
+    assert_eq!(bench.networks(&InstanceId::parse(&created.instance_id).unwrap()), ["10.0.0.0/8"]);
+    refusal(bench.ask::<CreateEtcdInstance>(creation_allowing("10.0.0.0/8")).await, Code::ResourceInsufficient);
+}
+
+#[tokio::test]
+async fn creation_with_allowed_networks_needs_client_certificates() {
+    let bench = Bench::with_limits(Limits { public_ports: 1, ..Limits::default() }).await;
+    let settings = serde_json::json!({ "SecuritySettings": { "Https": true, "ClientCertAuth": false } });
+    let advanced_settings = Some(serde_json::from_value(settings).unwrap());
+    let request = CreateEtcdInstanceRequest { advanced_settings, ..creation_allowing("10.0.0.0/8") };
+    let text = refusal(bench.ask::<CreateEtcdInstance>(request).await, Code::OperationDenied);
+    assert!(text.contains("`ClientCertAuth`"), "{text}");
 }

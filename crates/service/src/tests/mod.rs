@@ -158,6 +158,7 @@ impl Bench {
             alertmanager: None,
             limits,
             charging: crate::Charging::default(),
+            routes: None,
             overlap_seconds: 3600,
             prometheus,
             queues: Queues::default(),

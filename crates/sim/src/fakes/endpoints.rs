@@ -9,6 +9,7 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     InstanceId,
+    instance::Internet,
     internet::{PublicAddress, has_certificates},
     observed::ObservedPublic,
 };
@@ -34,13 +35,13 @@ impl Endpoints for SimEndpoints {
         free_place(&self.0, subnet_id, taken).await
     }
 
-    async fn place_public(&self, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
+    async fn place_public(&self, _: &Internet, taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
         let apply = |_: &mut State| {
             // The lowest free one, always: instances meet as often as they can.
             let mut ports = (30_000..30_100).map(|port| SocketAddr::from((PUBLIC, port)));
             let listen = ports.find(|listen| !taken.contains(listen));
             let none = || Error::NoPublicAddress { reason: "widen `internet.ports`".to_owned() };
-            Ok(PublicAddress { listen: listen.ok_or_else(none)?, name: None, opened: false })
+            Ok(PublicAddress { advertised_alone: true, ..PublicAddress::new(listen.ok_or_else(none)?, None) })
         };
         let fault = |_: &mut State| refused("look for a public address".to_owned());
         self.0.effect("propose a public address".to_owned(), apply, fault).await

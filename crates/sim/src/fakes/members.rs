@@ -491,6 +491,8 @@ impl State {
             restored: member.restored.clone().filter(|_| member.has_data()),
             outdated: member.is_outdated(self.host.release),
             started_with: member.launch.as_ref().map(|launch| launch.line.clone()),
+            advertised: member.launch.as_ref().map(|launch| launch.advertised.clone()),
+            node: None,
             doubt: None,
             presents: member.files.as_ref().map(Fingerprint::of),
             shown: member.files.as_ref().and_then(shown),

@@ -8,7 +8,7 @@ use crate::{
     Instance, Status,
     certificates::{Holder, Leaf, OnDisk, Validity},
     instance::{Internet, Security},
-    internet::{PublicAddress, PublicRoute},
+    internet::{PublicAddress, PublicRoute, advertised_urls},
     observed::{Health, Observed, ObservedPublic, Process},
     testing::{at, why_waits},
 };
@@ -24,7 +24,7 @@ fn allowed() -> Vec<ipnet::IpNet> {
 }
 
 fn address() -> PublicAddress {
-    PublicAddress { listen: "192.0.2.1:32000".parse().unwrap(), name: None, opened: false }
+    PublicAddress { advertised_alone: true, ..PublicAddress::new("192.0.2.1:32000".parse().unwrap(), None) }
 }
 
 fn route() -> PublicRoute {
@@ -172,4 +172,50 @@ fn a_deletion_closes_it_with_the_endpoint() {
     let mut world = open();
     world.0.spec.requests.deleting = true;
     assert_eq!(decided(&world), Step::Act(Action::RemoveEndpoint));
+}
+
+const PRIVATE_URLS: [&str; 2] = ["https://127.77.0.0:2379", "https://127.77.1.0:2379"];
+const PUBLIC_URL: &str = "https://192.0.2.1:32000";
+
+fn urls_of_first((instance, status, _): &World) -> Vec<String> {
+    advertised_urls(instance, status, &status.members[0])
+}
+
+#[test]
+fn members_advertise_the_public_address_only_while_it_is_usable() {
+    assert_eq!(urls_of_first(&well(3)), PRIVATE_URLS);
+    assert_eq!(urls_of_first(&reserved()), PRIVATE_URLS);
+    assert_eq!(urls_of_first(&open()), [PUBLIC_URL]);
+    let mut closing = open();
+    closing.0.spec.cluster.internet = None;
+    assert_eq!(urls_of_first(&closing), PRIVATE_URLS);
+}
+
+#[test]
+fn address_from_earlier_release_is_advertised_beside_private_ones() {
+    let mut world = open();
+    world.1.public = Some(serde_json::from_str(r#"{"listen":"192.0.2.1:32000","opened":true}"#).unwrap());
+    assert_eq!(urls_of_first(&world), [PRIVATE_URLS[0], PRIVATE_URLS[1], PUBLIC_URL]);
+}
+
+#[test]
+fn new_instance_reserves_and_advertises_before_its_first_start() {
+    let (instance, ..) = wished();
+    let new = (instance, Status::default(), Observed::default());
+    assert_eq!(decided(&new), Step::Act(Action::ReservePublicAddress));
+    let mut placed = reserved();
+    placed.1.observed_generation = 0;
+    assert_eq!(urls_of_first(&placed), [PUBLIC_URL]);
+}
+
+#[test]
+fn member_is_restarted_only_if_it_reports_other_urls() {
+    let mut world = open();
+    assert_eq!(decided(&world), Step::Converged, "members of an earlier release report none");
+    world.2.members[0].advertised = Some(vec![PUBLIC_URL.to_owned()]);
+    assert_eq!(decided(&world), Step::Converged);
+    world.2.members[0].advertised = Some(PRIVATE_URLS.map(str::to_owned).to_vec());
+    // The member was drained.
+    world.2.endpoint.backends.remove(0);
+    assert_eq!(decided(&world), Step::Act(Action::RollMember { ordinal: 0 }));
 }

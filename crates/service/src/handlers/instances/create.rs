@@ -13,7 +13,7 @@ use cetcd_core::{
 use cetcd_store::{Compare, Op, Store, Txn, records, retry};
 use zeroize::Zeroizing;
 
-use super::parameters;
+use super::{internet, parameters};
 use crate::{
     Context, Handler, Service,
     changes::{
@@ -64,6 +64,7 @@ impl Wanted {
                 subnet_ids: request.subnet_ids,
                 size: parameters::size(request.size, "Size")?,
                 security,
+                internet: internet::of_creation(request.allowed_networks.as_deref().unwrap_or_default(), security)?,
                 auto_compaction,
                 backup,
                 // Chosen with the transaction that makes the instance.
@@ -147,6 +148,9 @@ impl Service {
             },
         };
         self.require_runtime(None, &instance.spec)?;
+        if let Some(internet) = &instance.spec.cluster.internet {
+            self.require_public_address(&instance, internet)?;
+        }
         let task = Task::accepted(self.entropy.uuid(), kind, &instance, context.now);
         let id = instance.id.clone();
         let mut txn = Txn::new()

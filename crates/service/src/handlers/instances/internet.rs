@@ -9,10 +9,10 @@ use cetcd_api::{
     },
 };
 use cetcd_core::{
-    InstanceId,
+    Instance, InstanceId,
     condition::ConditionKind,
-    instance::Internet,
-    internet::{is_guarded, network},
+    instance::{Internet, Security},
+    internet::{has_certificates, is_guarded, network},
     reason::Fact,
     task::TaskKind,
 };
@@ -36,19 +36,11 @@ impl Handler<EnableEtcdInternet> for Service {
             if instance.spec.cluster.internet.as_ref() == Some(&wanted) {
                 return Ok(());
             }
-            // On Kubernetes a load balancer gives the address.
-            let takes_port = instance.spec.hosting.is_process();
-            if takes_port && self.limits.public_ports == 0 {
-                return Err(not_configured());
+            if instance.spec.cluster.internet.is_none() {
+                self.require_public_address(instance, &wanted)?;
             }
             if !is_guarded(instance.spec.cluster.security, instance.spec.cluster.auth) {
                 return Err(unguarded(&instance.id));
-            }
-            if takes_port
-                && instance.spec.cluster.internet.is_none()
-                && self.open_instances(&instance.id) >= self.limits.public_ports
-            {
-                return Err(no_port_left(self.limits.public_ports));
             }
             instance.spec.cluster.internet = Some(wanted.clone());
             Ok(())
@@ -68,7 +60,7 @@ impl Handler<DisableEtcdInternet> for Service {
         let id = &request.instance_id;
         self.retry(id, || async {
             let intent = Intent::Corrects(TaskKind::EnableInternet, Fact::PublicAddressAbandoned);
-            let close = |instance: &mut cetcd_core::Instance| {
+            let close = |instance: &mut Instance| {
                 instance.spec.cluster.internet = None;
                 Ok(())
             };
@@ -100,6 +92,7 @@ impl Handler<DescribeEtcdInternet> for Service {
             enabled: wanted.is_some(),
             open,
             endpoint: address.map(|address| format!("{scheme}://{}", address.host_and_port())),
+            address_detected: address.is_some_and(|address| address.detected),
             allowed_networks: wanted.map(|wanted| wanted.allowed.iter().map(ToString::to_string).collect()),
             reason: reason.filter(|_| wanted.is_some() && !open).unwrap_or_default(),
         })
@@ -107,6 +100,24 @@ impl Handler<DescribeEtcdInternet> for Service {
 }
 
 impl Service {
+    /// Checks that the instance can get a public address for the wanted networks.
+    pub(super) fn require_public_address(&self, instance: &Instance, wanted: &Internet) -> Result<(), Error> {
+        // On Kubernetes a load balancer gives the address.
+        if !instance.spec.hosting.is_process() {
+            return Ok(());
+        }
+        if self.limits.public_ports == 0 {
+            return Err(turned_off());
+        }
+        if self.open_instances(&instance.id) >= self.limits.public_ports {
+            return Err(no_port_left(self.limits.public_ports));
+        }
+        if self.routes.as_ref().is_some_and(|routes| !routes.reaches(&wanted.allowed)) {
+            return Err(no_route(&wanted.allowed));
+        }
+        Ok(())
+    }
+
     /// How many others hold a public address, or are about to.
     fn open_instances(&self, id: &InstanceId) -> usize {
         let others = self.view.instances_where(|other| other.id != *id && other.spec.hosting.is_process());
@@ -131,11 +142,40 @@ fn networks(texts: &[String]) -> Result<Vec<IpNet>, Error> {
     Ok(all)
 }
 
-fn not_configured() -> Error {
+/// Reads `AllowedNetworks` of a new instance, which has no password yet.
+pub(super) fn of_creation(allowed: &[String], security: Security) -> Result<Option<Internet>, Error> {
+    if allowed.is_empty() {
+        return Ok(None);
+    }
+    let allowed = networks(allowed)?;
+    if !has_certificates(security) {
+        return Err(Error::new(
+            Code::OperationDenied,
+            "`AllowedNetworks` needs `Https` and `ClientCertAuth`, because the new instance would otherwise accept anonymous clients. To rely on passwords, create the instance, turn on authentication, and then call EnableEtcdInternet.",
+            "指定 `AllowedNetworks` 时必须开启 `Https` 和 `ClientCertAuth`，否则新实例会接受匿名客户端。如需只用密码保护，请先创建实例并开启认证，再调用 EnableEtcdInternet。",
+        ));
+    }
+    Ok(Some(Internet { allowed }))
+}
+
+fn turned_off() -> Error {
     Error::new(
         Code::UnsupportedOperation,
-        "Public access is not configured on this server. Set `internet.address` and `internet.ports` in the server settings (CETCD_INTERNET_ADDRESS and CETCD_INTERNET_PORTS).",
-        "此服务器未配置公网访问。请在服务配置中设置 `internet.address` 与 `internet.ports`（CETCD_INTERNET_ADDRESS 与 CETCD_INTERNET_PORTS）。",
+        "Public access is turned off on this server. Ask its operator to set `internet.enabled` to true.",
+        "此服务器已关闭公网访问。请联系服务运维人员将 `internet.enabled` 设为 true。",
+    )
+}
+
+fn no_route(allowed: &[IpNet]) -> Error {
+    let networks = allowed.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    Error::new(
+        Code::UnsupportedOperation,
+        format!(
+            "Cannot choose a public address, because the server has no route to {networks}. Check the allowed networks and the server's routes, or set `internet.address` in the server settings."
+        ),
+        format!(
+            "无法选择公网地址：服务器没有通往 {networks} 的路由。请检查允许的网段和服务器的路由，或在服务配置中设置 `internet.address`。"
+        ),
     )
 }
 

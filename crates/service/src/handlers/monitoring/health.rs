@@ -20,6 +20,7 @@ use cetcd_core::{
 };
 use jiff::{SignedDuration, Timestamp};
 
+use super::shared_hosts::shared_hosts;
 use crate::{Context, Handler, Service, handlers::lookup::time};
 
 impl Handler<DescribeEtcdHealth> for Service {
@@ -40,6 +41,10 @@ impl Handler<DescribeEtcdHealth> for Service {
             activity: self.view.status(&instance.id).and_then(|status| Some(doing(context, status.activity.as_ref()?))),
             stale_since: self.stale_since(&instance).map(time),
             data_lost: self.has_lost_its_data(&instance),
+            shared_hosts: self
+                .view
+                .status(&instance.id)
+                .map(|status| shared_hosts(&instance, &status, context.language)),
         })
     }
 }

@@ -1,0 +1,36 @@
+//! Finds the members that fail together because they share a host or a node.
+
+use std::collections::BTreeMap;
+
+use cetcd_api::{Language, structures::EtcdSharedHost};
+use cetcd_core::{Instance, Status, quorum::tolerance};
+
+/// Lists the hosts that run more than one member. A pod whose node is not known yet is left out.
+pub(super) fn shared_hosts(instance: &Instance, status: &Status, language: Language) -> Vec<EtcdSharedHost> {
+    let mut hosts: BTreeMap<Option<&str>, Vec<String>> = BTreeMap::new();
+    for member in status.members.iter().filter(|member| instance.spec.hosting.is_process() || member.node.is_some()) {
+        hosts.entry(member.node.as_deref()).or_default().push(instance.id.member_name(member.ordinal));
+    }
+    let all = status.members.len();
+    let describe = |(node, members): (Option<&str>, Vec<String>)| {
+        let count = members.len();
+        let loses_quorum = count > tolerance(all);
+        let (english, chinese) = if loses_quorum {
+            ("the cluster loses quorum", "集群会失去法定人数")
+        } else {
+            ("these members fail together", "这些成员会同时不可用")
+        };
+        let summary = language.of(match node {
+            None => [
+                format!("All {all} members run on one host. Their zones are only labels: if the host fails, the cluster is down."),
+                format!("全部 {all} 个成员运行在同一台主机上。可用区只是标签：主机故障时，整个集群都不可用。"),
+            ],
+            Some(node) => [
+                format!("{count} of {all} members run on the node {node}. If it fails, {english}."),
+                format!("{all} 个成员中有 {count} 个运行在节点 {node} 上。该节点故障时，{chinese}。"),
+            ],
+        });
+        EtcdSharedHost { node: node.map(str::to_owned), members: Some(members), loses_quorum, summary }
+    };
+    hosts.into_iter().filter(|(_, members)| members.len() > 1).map(describe).collect()
+}
