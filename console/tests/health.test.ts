@@ -15,6 +15,7 @@ test('a problem counts the members that are down', () => {
   const title = (...statuses: string[]) => problemTitle(en, 'MembersHealthy', members(...statuses))
   expect(title('Running', 'Stopped', 'Unhealthy')).toBe('2 of 3 members are down')
   expect(title('Running', 'Stopped', 'Learner')).toBe('1 of 3 members is down')
+  expect(title('Unhealthy', 'Stopped', 'Stopped')).toBe('No member is serving requests')
   expect(title('Stopped')).toBe('The only member is down')
   expect(title('Unknown')).toBe('A member is down')
 })

@@ -1,7 +1,7 @@
 import { describe, expect, test } from 'vitest'
 import { compareVersions, upgradeTargets } from '../src/api/versions'
 import { EMPTY, stepOf, toRequest } from '../src/pages/create/request'
-import { byZone, quorum } from '../src/pages/instance/quorum'
+import { byZone, quorum, responding } from '../src/pages/instance/quorum'
 import { NEW, toMonitorSettings, UNWATCHED } from '../src/pages/prometheus'
 import { matches } from '../src/pages/match'
 import { bytes, interval } from '../src/pages/snapshots/backups'
@@ -75,6 +75,11 @@ test('members are grouped by zone, and a quorum is more than half', () => {
   const zones = byZone([member('a', 'z2'), member('b', 'z1'), member('c', 'z2')])
   expect(zones.map(([zone, members]) => [zone, members.length])).toEqual([['z1', 1], ['z2', 2]])
   expect([1, 2, 3, 5].map(quorum)).toEqual([1, 2, 2, 3])
+})
+
+test('the survivor of a lost quorum counts as up', () => {
+  const members = ['Unhealthy', 'Unhealthy', 'Stopped'].map((Status, n) => ({ Name: `m${n}`, Zone: '', Version: '', Status }))
+  expect(responding(members, new Map([['m0', { Role: 'Voter' }], ['m1', { Role: null }]]))).toBe(1)
 })
 
 test('the list is narrowed by words, status and VPC together', () => {

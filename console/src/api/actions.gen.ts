@@ -33,6 +33,7 @@ import type {
   EtcdRestoreTransfer,
   EtcdRole,
   EtcdSecuritySettings,
+  EtcdSharedHost,
   EtcdSilence,
   EtcdSnapshot,
   EtcdSnapshotPolicy,
@@ -542,6 +543,7 @@ export interface DescribeEtcdHealthResponse {
   Activity?: EtcdActivity | null
   StaleSince?: string | null
   DataLost: boolean
+  SharedHosts?: EtcdSharedHost[] | null
   RequestId: string
 }
 

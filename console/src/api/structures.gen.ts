@@ -317,6 +317,13 @@ export interface EtcdSecuritySettings {
   ClientCertAuth?: boolean | null
 }
 
+export interface EtcdSharedHost {
+  Node?: string | null
+  Members?: string[] | null
+  LosesQuorum: boolean
+  Summary: string
+}
+
 export interface EtcdSilence {
   SilenceId: string
   Condition?: string | null

@@ -7,6 +7,9 @@ import type { Translate } from '../i18n'
 export function problemTitle(t: Translate, type: string, members: EtcdMember[] = []): string {
   const all = members.length
   const down = members.filter(({ Status }) => Status === 'Stopped' || Status === 'Unhealthy').length
+  // The survivor of a lost quorum is `Unhealthy` too, and is not down.
+  const maySurvive = all > 1 && down === all && members.some(({ Status }) => Status === 'Unhealthy')
+  if (type === 'MembersHealthy' && maySurvive) return t('problem.noneServes')
   if (type === 'MembersHealthy' && down > 1) return t('problem.members', { down, all })
   if (type === 'MembersHealthy' && down === 1) return t(all === 1 ? 'problem.onlyMember' : 'problem.oneMember', { all })
   const title = t.word('problem', type)

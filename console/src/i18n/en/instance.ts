@@ -24,7 +24,7 @@ export const instance = {
   'topology.inStep': 'in sync',
   'topology.none': 'This instance has no members yet.',
   'topology.quorum':
-    'Voting members up: {running} of {voters}. Needed for quorum: {quorum}. Further failures tolerated: {spare}.',
+    'Voting members up: {running} of {voters}. Needed for quorum: {quorum}. Further member failures tolerated: {spare}.',
   'topology.title': 'Members by zone',
   'progress.creation': 'Creation progress',
   'progress.hint': 'Members are updated one at a time, with the leader last. The cluster keeps serving clients.',

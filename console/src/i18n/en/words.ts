@@ -192,6 +192,7 @@ export const words = {
   'problem.VersionSupported': 'The etcd version needs an upgrade',
   'problem.onlyMember': 'The only member is down',
   'problem.oneMember': '1 of {all} members is down',
+  'problem.noneServes': 'No member is serving requests',
   'problem.members': '{down} of {all} members are down',
   'problem.other': 'The {type} check failed',
   'origin.before_restore': 'Before a restore',

@@ -194,6 +194,7 @@ export const words: Record<keyof typeof en, string> = {
   'problem.VersionSupported': 'etcd 版本需要升级',
   'problem.onlyMember': '唯一的成员不可用',
   'problem.oneMember': '{all} 个成员中有 1 个不可用',
+  'problem.noneServes': '没有成员能够处理请求',
   'problem.members': '{all} 个成员中有 {down} 个不可用',
   'problem.other': '{type} 检查未通过',
   'origin.before_restore': '恢复前',

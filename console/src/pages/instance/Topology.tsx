@@ -1,13 +1,13 @@
 // Members by zone: what would be lost if a zone were, which leads, and which is behind.
 
-import { useRead } from '../../api/queries'
+import { useHealth, useRead } from '../../api/queries'
 import { useHasAction } from '../../api/schema'
 import type { Etcd, EtcdMember, EtcdMemberState } from '../../api/types'
 import { useT } from '../../i18n'
 import { Status } from '../../ui/Status'
 import { isUnobserved } from '../health'
 import { bytes } from '../snapshots/backups'
-import { byZone, quorum, role } from './quorum'
+import { byZone, quorum, responding, role } from './quorum'
 
 /** Milliseconds between two looks at what members say of themselves. */
 const EVERY = 3000
@@ -20,14 +20,16 @@ export function Topology({ instance }: { instance: Etcd }) {
     { InstanceId: instance.InstanceId },
     { enabled: hasDetails && (instance.Members?.length ?? 0) > 0, interval: EVERY },
   )
+  const sharedHosts = useHealth(instance.InstanceId).data?.SharedHosts ?? []
   const members = instance.Members ?? []
   if (members.length === 0) return <p className="quiet">{t('topology.none')}</p>
   // What a member said last may be seconds old: one that has stopped since leads no more.
   const stopped = members.filter((member) => member.Status === 'Stopped').map((member) => member.Name)
   const states = new Map(data?.Members?.filter((state) => !stopped.includes(state.Name)).map((state) => [state.Name, state]))
   const voters = members.filter((member) => role(member, states.get(member.Name)) !== 'Learner').length
-  const running = members.filter((member) => member.Status === 'Running').length
-  const spare = running - quorum(voters)
+  const serving = members.filter((member) => member.Status === 'Running').length
+  const spare = serving - quorum(voters)
+  const running = spare < 0 ? responding(members, states) : serving
   return (
     <>
       <p className="quiet">
@@ -35,6 +37,9 @@ export function Topology({ instance }: { instance: Etcd }) {
           ? t('topology.unknown')
           : t(spare < 0 ? 'topology.noQuorum' : 'topology.quorum', { voters, quorum: quorum(voters), running, spare })}
       </p>
+      {sharedHosts.map((host) => (
+        <p key={host.Node ?? ''}>{host.Summary}</p>
+      ))}
       <div className="zones">
         {byZone(members).map(([zone, inZone]) => (
           <section key={zone} className="zone" aria-label={zone}>

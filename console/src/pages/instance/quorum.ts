@@ -18,3 +18,11 @@ export function role(member: EtcdMember, state?: EtcdMemberState): string {
   if (state?.Role) return state.Role
   return member.Status === 'Learner' ? 'Learner' : 'Voter'
 }
+
+/** Counts the voters that are up. Without quorum, a survivor is `Unhealthy` but still reports its Raft state. */
+export function responding(members: EtcdMember[], states: Map<string, Pick<EtcdMemberState, 'Role'>>): number {
+  return members.filter(({ Name, Status }) => {
+    const reported = states.get(Name)?.Role
+    return Status === 'Running' || (Status === 'Unhealthy' && (reported === 'Voter' || reported === 'Leader'))
+  }).length
+}
