@@ -7,7 +7,7 @@ use super::{
 use crate::{
     Instance, Status,
     certificates::OnDisk,
-    condition::ConditionKind,
+    condition::{Condition, ConditionKind},
     disk::Room,
     health::conditions,
     liveness::Liveness,
@@ -97,14 +97,22 @@ fn restore_is_not_suggested_while_the_only_member_is_busy() {
     let suggested = |liveness| {
         let (instance, mut status, observed) = with(none_serves(1, &[0], 600), 0, liveness);
         let (since, unresponsive) = (at(NOW - 600), vec![0]);
-        let (lost, survivors, misplaced) = Default::default();
-        let loss =
-            QuorumLoss { since, joined_at: None, listed: true, voters: 1, lost, unresponsive, survivors, misplaced };
+        let (lost, survivors, misplaced, joined_at, strangers) = Default::default();
+        let loss = QuorumLoss {
+            since,
+            joined_at,
+            strangers,
+            listed: true,
+            voters: 1,
+            lost,
+            unresponsive,
+            survivors,
+            misplaced,
+        };
         status.quorum = QuorumState::Lost(loss);
         let found = conditions(&Given::default().inputs(&instance, &status, &observed, at(NOW)));
-        for (kind, holds, reason) in found {
-            status.set_condition(kind, holds, reason, since);
-        }
+        status.conditions =
+            found.into_iter().map(|(kind, holds, reason)| Condition::new(kind, holds, reason, since)).collect();
         Situation { instance: &instance, status: &status, task: None, snapshots: &[], now: at(NOW) }.next_step()
     };
     assert_eq!(suggested([0, 0, 0]), Some(NextStep::ReadLogs));
