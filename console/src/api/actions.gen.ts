@@ -189,6 +189,7 @@ export interface CreateEtcdInstanceRequest {
   ChargePrepaid?: ChargePrepaidConfig | null
   DiskSize?: number | null
   DeletionProtection?: boolean | null
+  AllowedNetworks?: string[] | null
   DryRun?: boolean | null
 }
 
@@ -579,6 +580,7 @@ export interface DescribeEtcdInternetResponse {
   Enabled: boolean
   Open: boolean
   Endpoint?: string | null
+  AddressDetected: boolean
   AllowedNetworks?: string[] | null
   Reason: string
   RequestId: string
