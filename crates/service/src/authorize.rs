@@ -129,9 +129,15 @@ impl Context {
     /// The same, with an error that says what decided.
     pub(crate) fn require(&self, resource: &Resource) -> Result<(), Error> {
         let Some(limited) = &self.access.0 else { return Ok(()) };
-        match limited.weigh(|policies| decide(policies, &self.asked(limited.action), resource)) {
+        self.require_action(limited.action, resource)
+    }
+
+    /// Requires permission for `action` on `resource`. A request needs this if a parameter does the work of another action.
+    pub(crate) fn require_action(&self, action: &'static ActionInfo, resource: &Resource) -> Result<(), Error> {
+        let Some(limited) = &self.access.0 else { return Ok(()) };
+        match limited.weigh(|policies| decide(policies, &self.asked(action), resource)) {
             Decision::Allowed(_) => Ok(()),
-            Decision::Denied(because) => Err(refusal(limited.action, Some(resource), &because)),
+            Decision::Denied(because) => Err(refusal(action, Some(resource), &because)),
         }
     }
 

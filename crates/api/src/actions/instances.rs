@@ -41,7 +41,8 @@ action! {
             /// Whether deletion protection is on.
             "DeletionProtection" deletion_protection: Option<bool> => example("true");
             /// Opens a public endpoint to these networks, as EnableEtcdInternet does: at most 32 CIDR blocks or single
-            /// addresses. Needs `Https` and `ClientCertAuth`. This parameter is a cetcd extension.
+            /// addresses. Needs `Https`, `ClientCertAuth` and permission for EnableEtcdInternet on all instances. This
+            /// parameter is a cetcd extension.
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => items(0, 32), length(1, 64),
                 example("[\"10.0.0.0/8\"]");
         }

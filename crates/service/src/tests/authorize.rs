@@ -149,3 +149,29 @@ async fn a_snapshot_becomes_a_new_instance_only_for_whom_may_make_one() {
     assert!(is_refusal(&restore(&one).await));
     restore(all).await.unwrap();
 }
+
+#[tokio::test]
+async fn creation_with_allowed_networks_needs_permission_to_enable_internet() {
+    let bench = Bench::with_limits(Limits { public_ports: 1, ..Limits::default() }).await;
+    let info = cetcd_api::find("CreateEtcdInstance").unwrap();
+    let policy = |effect: &str, action: &str| {
+        json!({ "version": "2.0", "statement": { "effect": effect, "action": action, "resource": "*" } }).to_string()
+    };
+    let everything = policy("allow", "*");
+    let only_create = policy("allow", "cetcd:CreateEtcdInstance");
+    let no_internet = policy("deny", "cetcd:EnableEtcdInternet");
+    let allowing = |networks: &[&str]| actions::CreateEtcdInstanceRequest {
+        allowed_networks: Some(networks.iter().map(|network| (*network).to_owned()).collect()),
+        ..creation()
+    };
+    let not_allowed = with(info, &[("create", &only_create)]);
+    let denied = with(info, &[("all", &everything), ("private", &no_internet)]);
+    for caller in [not_allowed, denied] {
+        let answer = bench.ask_as::<actions::CreateEtcdInstance>(&caller, allowing(&["10.0.0.0/8"])).await;
+        assert!(is_refusal(&answer), "{answer:?}");
+        assert!(answer.unwrap_err().message(Language::En).contains("cetcd:EnableEtcdInternet"));
+        bench.ask_as::<actions::CreateEtcdInstance>(&caller, allowing(&[])).await.unwrap();
+    }
+    let allowed = with(info, &[("all", &everything)]);
+    bench.ask_as::<actions::CreateEtcdInstance>(&allowed, allowing(&["10.0.0.0/8"])).await.unwrap();
+}

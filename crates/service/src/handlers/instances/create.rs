@@ -1,8 +1,8 @@
 //! CreateEtcdInstance: accepts an instance. The controller makes it.
 
 use cetcd_api::{
-    Code, Error,
-    actions::{CreateEtcdInstance, CreateEtcdInstanceRequest, CreateEtcdInstanceResponse},
+    Action, Code, Error,
+    actions::{CreateEtcdInstance, CreateEtcdInstanceRequest, CreateEtcdInstanceResponse, EnableEtcdInternet},
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
@@ -108,6 +108,9 @@ fn overtaken() -> Error {
 impl Service {
     /// Accepts an instance. `kind` is the task that shows how far it is.
     pub(crate) async fn create(&self, context: &Context, wanted: &Wanted, kind: TaskKind) -> Result<InstanceId, Error> {
+        if wanted.spec.cluster.internet.is_some() {
+            context.require_action(<EnableEtcdInternet as Action>::INFO, &context.instance("*"))?;
+        }
         // A try fails where another creation of the account was quicker. Each of those takes a place, so after as
         // many failures as there are places the next try finds that none is left.
         let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);
