@@ -184,7 +184,11 @@ impl Credentials for Accounts {
                 let role = known.roles.get(&record::role_key(account, role.parse().ok()?))?;
                 Some(format!("role/{}:{session}", role.name))
             }
-            None => Some(known.profiles.get(&record::profile_key(account, user))?.name.clone()),
+            None => {
+                let name = &known.profiles.get(&record::profile_key(account, user))?.name;
+                // A sub-user may be named `root`. Its requests must not pass for those of the root user.
+                Some(if name.eq_ignore_ascii_case("root") { format!("user/{name}") } else { name.clone() })
+            }
         }
     }
 }

@@ -110,6 +110,17 @@ async fn the_view_follows_what_the_command_line_changes() {
 }
 
 #[tokio::test]
+async fn sub_user_named_root_is_distinguished_from_the_root_user() {
+    let store = MemoryStore::default();
+    keys::ensure_root(&store, &NUMBERS, &sealer(), NOW).await.unwrap();
+    let ci = users::create_user(&store, &NUMBERS, ROOT_ACCOUNT, "ci", "", NOW).await.unwrap().user;
+    let namesake = users::create_user(&store, &NUMBERS, ROOT_ACCOUNT, "root", "", NOW).await.unwrap().user;
+    let accounts = Accounts::open(Arc::new(store), sealer(), CancellationToken::new()).await.unwrap();
+    let name = |user: &str| accounts.user_name(ROOT_ACCOUNT, user).unwrap();
+    assert_eq!([name(ROOT_ACCOUNT), name(&ci), name(&namesake)], ["root", "ci", "user/root"]);
+}
+
+#[tokio::test]
 async fn a_record_that_cannot_be_opened_takes_its_key_out_of_use() {
     let store = MemoryStore::default();
     let key = keys::ensure_root(&store, &NUMBERS, &sealer(), NOW).await.unwrap().unwrap();
