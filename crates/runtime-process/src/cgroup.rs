@@ -38,8 +38,13 @@ pub struct Limits {
 impl Limits {
     /// Whether the limits were dropped because a version 2 group lost its controllers. On systemd 258 and later,
     /// `deploy/systemd/release-cgroups` disables them whenever the service stops.
-    pub fn were_dropped(&self) -> bool {
-        self.groups.iter().any(|group| {
+    ///
+    /// A group outlives its process. If the member was restarted without limits, `pid` is not in it and has none to lose.
+    pub fn were_dropped(&self, pid: i32) -> bool {
+        let pid = pid.to_string();
+        let has_process =
+            |group: &&PathBuf| fs::read_to_string(group.join("cgroup.procs")).is_ok_and(|pids| has(&pids, &pid));
+        self.groups.iter().filter(has_process).any(|group| {
             fs::read_to_string(group.join("cgroup.controllers")).is_ok_and(|on| !has(&on, "cpu") || !has(&on, "memory"))
         })
     }

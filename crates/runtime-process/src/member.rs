@@ -231,7 +231,7 @@ impl Member {
         let Some(pid) = self.process.pid() else { return };
         let limits = self.limits.lock().unwrap_or_else(PoisonError::into_inner).clone();
         let resources = limits.resources;
-        if !blocking(move || Ok(limits.were_dropped())).await.unwrap_or(true) {
+        if !blocking(move || Ok(limits.were_dropped(pid))).await.unwrap_or(true) {
             return;
         }
         if let Some(resources) = resources {

@@ -165,3 +165,15 @@ async fn dropped_limits_of_an_earlier_release_are_reported() {
     fixture.reopen().await;
     assert!(fixture.view().await.unlimited.unwrap().contains("cetcd restart"));
 }
+
+#[tokio::test]
+async fn member_restarted_without_limits_gets_none_on_adoption() {
+    let mut fixture = Fixture::new(RUNS).await;
+    let group = start_member_and_drop_limits(&fixture).await;
+    fixture.members.stop(&instance(), 0, Stop::Gracefully).await.unwrap();
+    fixture.ensure().await;
+    fixture.pid();
+    fixture.reopen().await;
+    assert!(!group.join("memory.max").exists());
+    assert_eq!(fixture.view().await.unlimited, None);
+}
