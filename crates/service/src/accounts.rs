@@ -186,8 +186,9 @@ impl Credentials for Accounts {
             }
             None => {
                 let name = &known.profiles.get(&record::profile_key(account, user))?.name;
-                // A sub-user may be named `root`. Its requests must not pass for those of the root user.
-                Some(if name.eq_ignore_ascii_case("root") { format!("user/{name}") } else { name.clone() })
+                // A sub-user may have any name. Its requests must not pass for those of the root user or of a role.
+                let is_ambiguous = name.eq_ignore_ascii_case("root") || name.contains('/');
+                Some(if is_ambiguous { format!("user/{name}") } else { name.clone() })
             }
         }
     }

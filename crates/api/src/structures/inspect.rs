@@ -106,8 +106,8 @@ structure! {
         "Milliseconds" milliseconds: u64 => example("3");
         /// RequestId of the request.
         "Request" request: String => example("51abd77d-f503-41e7-ab28-010083e02a78");
-        /// Name of the user: `root`, the name of a sub-user, or `role/NAME:session` for a role. A sub-user who is
-        /// named `root` appears as `user/root`. Null if it is unknown.
+        /// Name of the user: `root`, the name of a sub-user, or `role/NAME:session` for a role. A sub-user whose
+        /// name is `root` or contains `/` appears as `user/NAME`. Null if it is unknown.
         "UserName" user_name: Option<String> => example("root");
         /// ID of the instance that the request named or created. Null if there is none.
         "InstanceId" instance_id: Option<String> => example("etcd-abcd1234");

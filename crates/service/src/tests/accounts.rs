@@ -110,14 +110,16 @@ async fn the_view_follows_what_the_command_line_changes() {
 }
 
 #[tokio::test]
-async fn sub_user_named_root_is_distinguished_from_the_root_user() {
+async fn sub_user_cannot_pass_for_root_or_a_role() {
     let store = MemoryStore::default();
     keys::ensure_root(&store, &NUMBERS, &sealer(), NOW).await.unwrap();
     let ci = users::create_user(&store, &NUMBERS, ROOT_ACCOUNT, "ci", "", NOW).await.unwrap().user;
     let namesake = users::create_user(&store, &NUMBERS, ROOT_ACCOUNT, "root", "", NOW).await.unwrap().user;
+    let like_role = users::create_user(&store, &NUMBERS, ROOT_ACCOUNT, "role/a:b", "", NOW).await.unwrap().user;
     let accounts = Accounts::open(Arc::new(store), sealer(), CancellationToken::new()).await.unwrap();
     let name = |user: &str| accounts.user_name(ROOT_ACCOUNT, user).unwrap();
     assert_eq!([name(ROOT_ACCOUNT), name(&ci), name(&namesake)], ["root", "ci", "user/root"]);
+    assert_eq!(name(&like_role), "user/role/a:b");
 }
 
 #[tokio::test]
