@@ -184,7 +184,12 @@ impl Credentials for Accounts {
                 let role = known.roles.get(&record::role_key(account, role.parse().ok()?))?;
                 Some(format!("role/{}:{session}", role.name))
             }
-            None => Some(known.profiles.get(&record::profile_key(account, user))?.name.clone()),
+            None => {
+                let name = &known.profiles.get(&record::profile_key(account, user))?.name;
+                // A sub-user may have any name. Its requests must not pass for those of the root user or of a role.
+                let is_ambiguous = name.eq_ignore_ascii_case("root") || name.contains('/');
+                Some(if is_ambiguous { format!("user/{name}") } else { name.clone() })
+            }
         }
     }
 }
