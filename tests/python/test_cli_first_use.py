@@ -154,7 +154,7 @@ def test_private_key_is_printed_on_a_terminal_only_on_request(server, orders):
 def test_top_refreshes(server, orders):
     with on_terminal(server, "top", "--watch") as (_, screen):
         text = read_screen(screen, lambda text: text.count(f"{orders}-etcd-0") >= 2)
-    assert text.count("\x1b[H") >= 2
+    assert text.count("\x1b[H") >= 2 and "\\u001b" not in text
     with following(server, "top", orders, "--watch", "-o", "json") as lines:
         assert [json.loads(next(lines))[0]["InstanceName"] for _ in range(2)] == ["orders", "orders"]
 

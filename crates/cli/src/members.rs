@@ -20,9 +20,6 @@ use super::{
 /// The largest page of DescribeEtcdMemberLog.
 const PAGE: u64 = 1000;
 
-/// Moves the cursor to the top left corner and erases the screen from there.
-const CLEAR_SCREEN: &str = "\x1b[H\x1b[J";
-
 /// What `top` shows: the metric, its heading, and what its values are multiplied by for that.
 const USAGE: [(&str, &str, Unit); 5] = [
     ("Processor", "cpu %", Unit::Scaled(100.0)),
@@ -173,7 +170,7 @@ fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> 
             return print_streamed(format, &json!(all), "");
         }
         if std::io::stdout().is_terminal() {
-            output::write(format_args!("{CLEAR_SCREEN}"))?;
+            output::clear_screen()?;
         }
         say!("{:.0}", jiff::Timestamp::now())?;
     }
