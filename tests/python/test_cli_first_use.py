@@ -90,6 +90,8 @@ def test_create_ends_with_the_endpoint_and_the_next_command(server, created, ord
     assert f"Endpoint: {endpoint} (reachable only from the server itself)" in created
     assert f"cetcd internet enable {orders} --allow" in created
     assert cetcd(server, *created.splitlines()[-1].split("cetcd ", 1)[1].split()).strip() == "OK"
+    (row,) = (line.split() for line in cetcd(server, "list").splitlines() if orders in line)
+    assert row[-2:] == [endpoint, "-"]
     assert "has no open public address" in cetcd(server, "ctl", orders, "--address", "public", "--", "get", "hello", code=1)
 
 
@@ -102,11 +104,13 @@ def test_create_with_allow_opens_and_uses_the_public_address(server, version):
     private = cetcd(server, "get", "open", "-o", "json")["Endpoint"]
     (row,) = (line.split() for line in cetcd(server, "list").splitlines() if " open " in line)
     assert row[-2:] == [private, server.public]
+    assert f"Public endpoint: {server.public}" in shown_on_terminal(server, "credentials", "open")
+    assert "cetcd chose this address" not in printed + cetcd(server, "get", "open")
 
-    # The only public port is taken.
+    # The only public port is taken, so nothing is created.
     failure = cetcd(server, "create", "second", "--size", "1", "--version", version, "--allow", "127.0.0.0/8", code=3)
-    assert "is running, but its public address is not open" in failure and "--allow 127.0.0.0/8`" in failure
-    cetcd(server, "delete", "second")
+    assert "public ports are in use" in failure
+    cetcd(server, "get", "second", code=4)
 
     cetcd(server, "internet", "enable", "open", "--allow", "203.0.113.0/24")
     printed = output_of(server, "credentials", "open", "--write", "tls")

@@ -111,13 +111,14 @@ def test_remote_etcdctl_and_vault_survive_every_change(guide_server, client, ver
     (programs / "cetcd").symlink_to(BINARY.resolve())
     server = Machine([], guide_server.home, environment_of(guide_server, PATH=f"{programs}:{client.environment['PATH']}"))
 
-    assert "no route to 2001:db8::/32" in cetcd(guide_server, "create", "unreachable", "--allow", "2001:db8::/32", code=1)
+    assert "no route to 2001:db8::/32" in cetcd(guide_server, "create", "unreachable", "--allow", "2001:db8::/32", code=3)
     assert cetcd(guide_server, "list", "--output", "json") == []
 
-    server.run(create)
+    assert f"--endpoints={PUBLIC} " in server.run(create)
     cetcd(guide_server, "wait", "orders", "--for", "idle")
     orders = cetcd(guide_server, "get", "orders", "--output", "json")
     assert (orders["Internet"]["Endpoint"], orders["Internet"]["AddressDetected"]) == (PUBLIC, True)
+    assert "cetcd chose this address" in cetcd(guide_server, "get", "orders")
     assert "All 3 members run on one host" in cetcd(guide_server, "status", "orders")
     shutil.copytree(server.home / "orders", client.home / "orders")
     client.run(variables + use)

@@ -15,6 +15,9 @@ use super::{
     output::inform,
 };
 
+/// Explains where a public address came from if the server's settings name none.
+pub const DETECTED: &str = "cetcd chose this address from the server's routes, because `internet.address` is not set.";
+
 /// The value of `--address`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, clap::ValueEnum)]
 pub enum Choice {
@@ -31,12 +34,14 @@ pub struct Addresses {
     /// Set only while the public address is open.
     public: Option<String>,
     allowed: Vec<String>,
+    /// Whether cetcd chose the public address itself.
+    is_detected: bool,
     is_on_server: bool,
 }
 
 /// Returns the state of an instance's public address, or `None` if the service refuses the request. A policy may deny
 /// it, and the instance may have been deleted since it was listed.
-pub fn internet(client: &Client, id: &str) -> Result<Option<Reply<DescribeEtcdInternetResponse>>> {
+fn internet(client: &Client, id: &str) -> Result<Option<Reply<DescribeEtcdInternetResponse>>> {
     match client.call(&DescribeEtcdInternetRequest { instance_id: id.into() }) {
         Err(error) if matches!(error.downcast_ref(), Some(Error::Refused { .. })) => Ok(None),
         result => result.map(Some),
@@ -67,8 +72,14 @@ impl Addresses {
             private: instance.endpoint.clone().filter(|endpoint| !endpoint.is_empty()),
             public: open.and_then(|open| open.endpoint.clone()),
             allowed: open.and_then(|open| open.allowed_networks.clone()).unwrap_or_default(),
+            is_detected: open.is_some_and(|open| open.address_detected),
             is_on_server,
         }
+    }
+
+    /// Takes the public address from a health summary, which does not list the allowed networks.
+    pub fn from_summary(instance: &Etcd, public: Option<String>, is_on_server: bool) -> Self {
+        Self { public, ..Self::new(instance, None, is_on_server) }
     }
 
     /// The public address, if it is open.
@@ -126,7 +137,9 @@ impl Addresses {
         let (id, program, private) = (&self.id, program(), self.private.as_deref().unwrap_or_default());
         let save = format!("Next: {program} credentials {id} --write tls");
         if let Some(public) = &self.public {
-            return format!("Endpoint: {public} (public address, open to {})\n{save}", self.allowed.join(", "));
+            let allowed = self.allowed.join(", ");
+            let origin = if self.is_detected { format!("{DETECTED}\n") } else { String::new() };
+            return format!("Endpoint: {public} (public address, open to {allowed})\n{origin}{save}");
         }
         let open = self.command_to_open();
         let example = "replace CIDR with the clients' network, such as 10.0.0.0/8";
@@ -156,12 +169,14 @@ impl Addresses {
         self.is_on_server || self.private.as_deref().is_some_and(|url| !is_loopback(url) && !resolve(url).is_empty())
     }
 
-    /// Whether the public address belongs to this machine and accepts connections from it.
+    /// Whether the public address belongs to this machine and accepts connections from it. The endpoint always admits its
+    /// own host, except on a loopback address: there every client is local, so the allowed networks apply.
     fn admits_server(&self) -> bool {
         let networks = || self.allowed.iter().filter_map(|network| cetcd_core::internet::network(network));
         let is_allowed = |source: IpAddr| networks().any(|network| network.contains(&source));
+        let admits = |ip: IpAddr| if ip.is_loopback() { source_for(ip).is_some_and(is_allowed) } else { is_own(ip) };
         let targets = self.public().filter(|_| self.is_on_server).map(resolve).unwrap_or_default();
-        !targets.is_empty() && targets.into_iter().all(|ip| is_own(ip) && source_for(ip).is_some_and(is_allowed))
+        !targets.is_empty() && targets.into_iter().all(admits)
     }
 }
 
@@ -236,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn credentials_on_the_server_use_the_public_address_if_allowed() {
+    fn credentials_use_a_loopback_public_address_only_if_allowed() {
         let admitted = addresses(PRIVATE, Some("127.0.0.0/8"), true);
         assert_eq!(admitted.for_credentials(None).unwrap(), PUBLIC);
         assert_eq!(admitted.for_connecting(None).unwrap(), PRIVATE);
@@ -253,6 +268,14 @@ mod tests {
             let text = addresses(PRIVATE, allowed, is_on_server).after_creation();
             assert!(text.split_once("Next: ").unwrap().1.contains(next), "{text}");
         }
+    }
+
+    #[test]
+    fn creation_reports_an_address_that_cetcd_chose() {
+        let configured = addresses(PRIVATE, Some("10.0.0.0/8"), true);
+        assert!(!configured.after_creation().contains(DETECTED));
+        let detected = Addresses { is_detected: true, ..configured };
+        assert_eq!(detected.after_creation().lines().nth(1), Some(DETECTED));
     }
 
     #[test]

@@ -179,8 +179,12 @@ fn print_without_key(client: &Client, id: &str) -> Result<()> {
     if let Some([ca, certificate, _]) = credential.map(pem_texts) {
         output::write(format_args!("{ca}{certificate}"))?;
     }
-    if let Some(endpoint) = Addresses::of(client, &*client.instance(id)?)?.reachable() {
+    let addresses = Addresses::of(client, &*client.instance(id)?)?;
+    if let Some(endpoint) = addresses.reachable() {
         inform!("Endpoint: {endpoint}");
+    }
+    if let Some(public) = addresses.public().filter(|public| Some(*public) != addresses.reachable()) {
+        inform!("Public endpoint: {public}");
     }
     if credential.is_some() {
         inform!("The private key is hidden. Add --write DIR to save all three files, or --show-key to print the key.");

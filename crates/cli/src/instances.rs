@@ -62,9 +62,6 @@ pub struct Delete {
 /// Between two looks: under the service's limit of 20 requests a second.
 const POLL_EVERY: Duration = Duration::from_millis(150);
 
-/// `list` looks up the public addresses of at most this many instances, because each takes a rate-limited request.
-const MOST_LOOKUPS: usize = 40;
-
 /// Prints every instance.
 pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     let filters = list.vpc.as_ref().and_then(|vpc| filter("vpc-id", &[vpc]));
@@ -72,68 +69,57 @@ pub fn list(client: &Client, list: &List, format: Format) -> Result<()> {
     let mut printed = None;
     repeat(list.watch, || {
         let all = client.list(&request)?;
-        // The JSON is what DescribeEtcdInstances answers; health is a column of the table.
-        let (health, addresses) =
-            if format == Format::Table { (health(client)?, addresses(client, &all)?) } else { Default::default() };
-        let now = (all, health, addresses);
+        // Only the table has more than the response of DescribeEtcdInstances.
+        let cells = if format == Format::Table { summary_cells(client, &all)? } else { SummaryCells::new() };
+        let now = (all, cells);
         if printed.as_ref() == Some(&now) {
             return Ok(());
         }
-        let (all, health, addresses) = printed.insert(now);
+        let (all, cells) = printed.insert(now);
         if list.watch && format != Format::Table {
             print_streamed(format, &json!(all), "")
         } else {
-            print_list(all, health, addresses, format)
+            print_list(all, cells, format)
         }
     })
 }
 
-/// The cells for the endpoint and the public endpoint, by instance ID.
-type AddressCells = BTreeMap<String, [String; 2]>;
+/// The cells for the health, the endpoint and the public endpoint, by instance ID.
+type SummaryCells = BTreeMap<String, [String; 3]>;
 
-fn addresses(client: &Client, all: &[Reply<Etcd>]) -> Result<AddressCells> {
+fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
+    let summaries = client.call(&DescribeEtcdHealthSummaryRequest::default())?.items(|f| f.instances);
+    let by_id: BTreeMap<&str, &Reply<EtcdHealthSummary>> =
+        summaries.iter().map(|summary| (summary.instance_id.as_str(), summary)).collect();
     let is_on_server = address::is_on_server(client);
-    let cells = |(index, instance): (usize, &Reply<Etcd>)| {
-        let internet = if index < MOST_LOOKUPS { address::internet(client, &instance.instance_id)? } else { None };
-        let addresses = Addresses::new(instance, internet.as_deref(), is_on_server);
-        let public = addresses.public().unwrap_or(if internet.is_some() { "-" } else { "unknown" });
-        Ok((instance.instance_id.clone(), [addresses.reachable().unwrap_or_default(), public].map(str::to_owned)))
-    };
-    all.iter().enumerate().map(cells).collect()
+    let mut cells = SummaryCells::new();
+    for instance in all {
+        let summary = by_id.get(instance.instance_id.as_str()).copied();
+        let health = match summary {
+            Some(summary) if !summary.trouble.is_empty() => summary.trouble.as_str(),
+            Some(summary) if summary.healthy => "healthy",
+            _ => "unknown",
+        };
+        let public = summary.and_then(|summary| summary.public_endpoint.clone());
+        let addresses = Addresses::from_summary(instance, public, is_on_server);
+        // A server of an earlier release does not send the field.
+        let is_reported = summary.is_some_and(|one| one.json().get(one.name_of(|f| f.public_endpoint)).is_some());
+        let public = addresses.public().unwrap_or(if is_reported { "-" } else { "unknown" });
+        let row = [health, addresses.reachable().unwrap_or_default(), public];
+        cells.insert(instance.instance_id.clone(), row.map(str::to_owned));
+    }
+    Ok(cells)
 }
 
-fn print_list(
-    all: &[Reply<Etcd>],
-    health: &BTreeMap<String, String>,
-    addresses: &AddressCells,
-    format: Format,
-) -> Result<()> {
+fn print_list(all: &[Reply<Etcd>], summaries: &SummaryCells, format: Format) -> Result<()> {
     let headings = ["id", "name", "status", "version", "members", "health", "endpoint", "public endpoint"];
     print_all(format, all, headings, |instance| {
         let [id, name, status, version] = cells!(instance; instance_id, name, status, version);
         let members = instance.members.as_deref().unwrap_or_default();
         let running = members.iter().filter(|member| member.status == "Running").count();
-        let health = health.get(&id).cloned().unwrap_or_else(|| "unknown".to_owned());
-        let [endpoint, public] = addresses.get(&id).cloned().unwrap_or_default();
+        let [health, endpoint, public] = summaries.get(&id).cloned().unwrap_or_default();
         [id, name, status, version, format!("{running}/{}", members.len()), health, endpoint, public]
-    })?;
-    if addresses.len() > MOST_LOOKUPS {
-        inform!(
-            "Public endpoints are shown for the first {MOST_LOOKUPS} instances. For the others, run `cetcd get ID`."
-        );
-    }
-    Ok(())
-}
-
-/// What is wrong with each instance, by ID; one that was not observed yet is left out.
-fn health(client: &Client) -> Result<BTreeMap<String, String>> {
-    let answer = client.call(&DescribeEtcdHealthSummaryRequest::default())?;
-    let word = |summary: &EtcdHealthSummary| match summary.trouble.as_str() {
-        "" => summary.healthy.then(|| "healthy".to_owned()),
-        trouble => Some(trouble.to_owned()),
-    };
-    let all = answer.instances.iter().flatten();
-    Ok(all.filter_map(|summary| Some((summary.instance_id.clone(), word(summary)?))).collect())
+    })
 }
 
 /// Prints one instance with its members.
@@ -161,6 +147,9 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
             let networks = internet.allowed_networks.as_deref().unwrap_or_default().join(", ");
             let open = if internet.open { "from" } else { "not open yet; will accept clients from" };
             say!("{:20}{} {open} {networks}", "Internet", cell!(internet.endpoint))?;
+            if internet.address_detected {
+                say!("{:20}{}", "", address::DETECTED)?;
+            }
         }
         say!("")?;
     }

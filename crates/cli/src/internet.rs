@@ -7,7 +7,7 @@ use clap::Subcommand;
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{cell, say},
+    output::{cell, inform, say},
 };
 
 /// A public address of an instance.
@@ -45,6 +45,9 @@ pub fn run(client: &Client, internet: &Internet) -> Result<()> {
             let now = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
             if now.open {
                 say!("{}", cell!(now.endpoint))?;
+                if now.address_detected {
+                    inform!("{}", super::address::DETECTED);
+                }
             }
             Ok(())
         }
