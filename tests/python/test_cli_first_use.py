@@ -96,7 +96,7 @@ def test_create_ends_with_the_endpoint_and_the_next_command(server, created, ord
 
 
 def test_create_with_allow_opens_and_uses_the_public_address(server, version):
-    assert "no host bits" in cetcd(server, "create", "open", "--allow", "127.0.0.1/8", code=2)
+    assert "Use 127.0.0.0/8 for the network" in cetcd(server, "create", "open", "--allow", "127.0.0.1/8", code=2)
     printed = output_of(server, "create", "open", "--size", "1", "--version", version, "--allow", "127.0.0.0/8")
     assert f"Endpoint: {server.public} (public address, open to 127.0.0.0/8)" in printed
     assert f"--endpoints={server.public} " in cetcd(server, *printed.splitlines()[-1].split("cetcd ", 1)[1].split())
@@ -116,6 +116,15 @@ def test_create_with_allow_opens_and_uses_the_public_address(server, version):
     printed = output_of(server, "credentials", "open", "--write", "tls")
     assert f"etcdctl --endpoints={private} " in printed and f"203.0.113.0/24, use --endpoints={server.public}" in printed
     cetcd(server, "delete", "open")
+
+
+def test_create_reads_values_as_other_commands_do(server, orders, version):
+    def dry_run(*arguments, code=0):
+        return output_of(server, "create", *arguments, "--size", "1", "--version", version, "--dry-run", code=code)
+
+    assert "`DiskSize` appears twice" in dry_run("twice", "--json", '{"DiskSize": 20, "DiskSize": 30}', code=1)
+    assert "would succeed" in dry_run("listed", "--allow", "127.0.0.0/8, 10.0.0.0/8\r")
+    assert f"already used by {orders}" in dry_run(" orders\u200b")
 
 
 def test_guessed_commands_work(server, orders):

@@ -16,7 +16,7 @@ use cetcd_api::{
 };
 use cetcd_client::{Document, Reply};
 use indicatif::{MultiProgress, ProgressBar, ProgressStyle};
-use serde_json::{Map, Value};
+use ipnet::IpNet;
 
 use super::{
     address::{self, Addresses},
@@ -29,6 +29,7 @@ use super::{
 #[derive(Debug, clap::Args)]
 pub struct Create {
     /// Name of the instance
+    #[arg(value_parser = super::arguments::trimmed)]
     name: String,
     /// Number of members: 1, 3, 5, 7 or 9
     #[arg(long, default_value_t = DEFAULT_SIZE)]
@@ -47,8 +48,8 @@ pub struct Create {
     #[arg(long)]
     service_subnet: Option<String>,
     /// Network that may connect from other machines, such as 10.0.0.0/8 (repeatable) [default: this machine only]
-    #[arg(long, value_name = "CIDR", value_parser = network)]
-    allow: Vec<String>,
+    #[arg(long, value_name = "CIDR", value_delimiter = ',')]
+    allow: Vec<IpNet>,
     /// Description of the instance
     #[arg(long)]
     description: Option<String>,
@@ -101,19 +102,9 @@ pub fn run(client: &Client, create: Create, format: Format) -> Result<()> {
     Ok(())
 }
 
-/// Checks a value of `--allow` by the service's rule, so that a typo is refused before the instance is created.
-fn network(text: &str) -> Result<String, &'static str> {
-    cetcd_core::internet::network(text)
-        .map(|network| network.to_string())
-        .ok_or("expected an IP address, or a CIDR network with no host bits set (10.0.0.0/8, not 10.0.0.1/8)")
-}
-
 fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdInstance>> {
-    let given = create.json.as_deref().map(serde_json::from_str).transpose().context("--json is not valid JSON")?;
-    let Value::Object(given) = given.unwrap_or_else(|| Map::new().into()) else {
-        bail!("--json must be a JSON object")
-    };
-    let mut parameters = Document::<CreateEtcdInstance>::new(given);
+    let given = create.json.as_deref().map(super::parameters::read).transpose().context("cannot use --json")?;
+    let mut parameters = Document::<CreateEtcdInstance>::new(given.unwrap_or_default());
     parameters.set_default(|f| f.name, create.name.clone());
     parameters.set_default(|f| f.vpc_id, create.vpc.clone());
     parameters.set_default(|f| f.service_subnet_id, create.service_subnet.clone());
@@ -127,7 +118,7 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
         parameters.set(|f| f.disk_size, size);
     }
     if !create.allow.is_empty() {
-        parameters.set(|f| f.allowed_networks, create.allow.clone());
+        parameters.set(|f| f.allowed_networks, create.allow.iter().map(ToString::to_string).collect::<Vec<_>>());
     }
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);

@@ -18,7 +18,7 @@ pub enum Internet {
         /// Name or ID of the instance
         id: String,
         /// Network allowed to connect, such as 203.0.113.0/24 or 2001:db8::/32 (repeatable)
-        #[arg(long, value_name = "CIDR", required = true, value_parser = super::arguments::trimmed)]
+        #[arg(long, value_name = "CIDR", required = true, value_delimiter = ',', value_parser = super::arguments::trimmed)]
         allow: Vec<String>,
         #[command(flatten)]
         wait: Wait,

@@ -20,7 +20,7 @@ pub struct Modify {
     /// Name or ID of the instance
     id: String,
     /// New name
-    #[arg(long, group = "what")]
+    #[arg(long, group = "what", value_parser = super::arguments::trimmed)]
     name: Option<String>,
     /// New description
     #[arg(long, group = "what")]

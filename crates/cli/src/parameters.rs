@@ -1,4 +1,4 @@
-//! The JSON parameters of `cetcd api call`.
+//! The JSON parameters of `cetcd api call` and `cetcd create --json`.
 
 use std::{collections::HashSet, fmt, io};
 

@@ -37,7 +37,7 @@ pub struct Restore {
     #[arg(long, conflicts_with_all = ["id", "name", "new"])]
     all: bool,
     /// Restore into a new instance with this name
-    #[arg(long, value_name = "NAME")]
+    #[arg(long, value_name = "NAME", value_parser = super::arguments::trimmed)]
     new: Option<String>,
     /// Region of the new instance
     #[arg(long, requires = "new", conflicts_with = "all", value_name = "REGION")]
