@@ -127,6 +127,11 @@ def test_create_reads_values_as_other_commands_do(server, orders, version):
     assert f"already used by {orders}" in dry_run(" orders\u200b")
 
 
+def test_near_miss_of_a_name_is_pointed_out(server, orders):
+    for typed, code in (("ORDERS", 4), ("orders ", 4), (orders.upper(), 4), ("orders\r", 3)):
+        assert f"Did you mean `orders` ({orders})?" in cetcd(server, "get", typed, code=code)
+
+
 def test_guessed_commands_work(server, orders):
     assert orders in cetcd(server, "ls") and orders in cetcd(server, "describe", "orders")
     assert "already in the desired state" in output_of(server, "scale", "orders", "1")

@@ -17,9 +17,13 @@ use cetcd_core::{
     backup::{Outline, Snapshot},
 };
 use cetcd_store::{Store, records};
+use cetcd_text::{keyword, reveal};
 use serde_json::{Map, Value};
 
-use super::client::{Client, unless_refused};
+use super::{
+    client::{Client, unless_refused},
+    output::inform,
+};
 
 /// The parameter that names the instance, in every action that is about one.
 pub const INSTANCE_ID: &str = DeleteEtcdInstanceRequest::FIELD.instance_id.name;
@@ -50,7 +54,7 @@ fn replace(client: &Client, value: &mut Value) -> Result<()> {
     let known = client.names().get(text).cloned();
     let id = match known {
         Some(id) => Some(id),
-        None if InstanceId::parse(text).is_none() => remember(client, text, existing(client, text)?)?,
+        None if InstanceId::parse(text).is_none() => remember(client, text, existing_or_warn(client, text)?)?,
         None => {
             let named = if client.lacks_id(text)? { existing(client, text)? } else { Vec::new() };
             // An ID is bound too, so that it cannot become another instance's name while a deletion is awaited.
@@ -66,6 +70,24 @@ fn replace(client: &Client, value: &mut Value) -> Result<()> {
 /// The IDs of the existing instances with this name.
 pub fn existing(client: &Client, name: &str) -> Result<Vec<String>> {
     Ok(instances(client)?.iter().filter(|one| one.name == name).map(|one| one.instance_id.clone()).collect())
+}
+
+/// Like [`existing`], but points out a near miss. The near miss is not used, because the command may be destructive.
+fn existing_or_warn(client: &Client, name: &str) -> Result<Vec<String>> {
+    let all = instances(client)?;
+    let ids: Vec<String> = all.iter().filter(|one| one.name == name).map(|one| one.instance_id.clone()).collect();
+    let typed = keyword(name);
+    if ids.is_empty()
+        && let Some(similar) = all.iter().find(|one| keyword(&one.name) == typed || one.instance_id == typed)
+    {
+        inform!(
+            "warning: no instance is named `{}`. Letter case and spaces matter. Did you mean `{}` ({})?",
+            reveal(name),
+            reveal(&similar.name),
+            similar.instance_id
+        );
+    }
+    Ok(ids)
 }
 
 /// Binds `name` to the only one of `ids`, for the rest of the command.
