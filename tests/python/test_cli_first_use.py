@@ -180,6 +180,7 @@ def test_top_refreshes(server, orders):
 def test_audit_log_shows_user_names_instances_and_dry_runs(server, orders):
     key = cetcd(server, "access", "user", "create", "alice", "--policy", "QcloudCetcdFullAccess", "-o", "json")
     alice = {"TENCENTCLOUD_SECRET_ID": key["SecretId"], "TENCENTCLOUD_SECRET_KEY": key["SecretKey"]}
+    assert cetcd(server, "whoami", **alice).splitlines()[1].split()[4:6] == ["alice", "sub-user"]
     cetcd(server, "protect", orders, "--dry-run", **alice)
     cetcd(server, "resize", orders, "1", **alice)
     cetcd(server, "access", "user", "delete", "alice")

@@ -887,6 +887,7 @@ export interface GetCallerIdentityResponse {
   UserId: string
   PrincipalId: string
   Type: string
+  UserName: string | null
   RequestId: string
 }
 

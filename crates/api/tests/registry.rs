@@ -120,6 +120,9 @@ fn compact(field: &FieldInfo, in_request: bool) -> String {
     format!("{}{}", wire.unwrap_or_else(|| field.wire.to_string()), if in_request && field.required { "!" } else { "" })
 }
 
+/// Fields that cetcd adds to the responses of CAM and STS.
+const EXTENSION_RESULTS: [(&str, &str); 1] = [("GetCallerIdentity", "UserName")];
+
 #[test]
 fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
     let spec: Value = serde_json::from_str(include_str!("../spec/identity.json")).unwrap();
@@ -141,7 +144,10 @@ fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
         for info in actions().iter().filter(|info| info.product == product && !info.extension) {
             let spec = &spec["actions"][info.name];
             holds(info.name, &spec["in"], info.request, true);
-            holds(info.name, &spec["out"], info.response, false);
+            let (ours, published): (Vec<FieldInfo>, Vec<FieldInfo>) =
+                info.response.iter().copied().partition(|field| EXTENSION_RESULTS.contains(&(info.name, field.name)));
+            holds(info.name, &spec["out"], &published, false);
+            assert!(ours.iter().all(|field| field.doc.contains("extension")), "{}", info.name);
         }
         for info in structures(product) {
             holds(info.name, &spec["structures"][info.name], info.fields, info.usage == Usage::In);

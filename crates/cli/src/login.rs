@@ -119,15 +119,15 @@ pub fn whoami(client: &Client, format: Format) -> Result<()> {
     data["Endpoint"] = client.endpoint().into();
     data["Region"] = client.region().into();
     data["SecretId"] = client.secret_id().into();
-    let [account, user, kind] = cells!(identity; account_id, user_id, kind);
+    let [account, user, name, kind] = cells!(identity; account_id, user_id, user_name, kind);
     let kind = match kind.as_str() {
         "CAMRole" => "role",
         _ if user.contains(':') => "temporary",
         _ if user == account => "root",
         _ => "sub-user",
     };
-    let row = [client.endpoint(), client.region(), &account, &user, kind, client.secret_id()];
-    let headings = ["endpoint", "region", "account", "user", "type", "secret id"];
+    let row = [client.endpoint(), client.region(), &account, &user, &name, kind, client.secret_id()];
+    let headings = ["endpoint", "region", "account", "user", "user name", "type", "secret id"];
     print(format, &data, &headings, vec![row.map(str::to_owned).into()])
 }
 

@@ -230,9 +230,12 @@ action! {
             "PrincipalId" principal_id: String => example("100000000011");
             /// Type of the caller: CAMUser, or CAMRole for an assumed role.
             "Type" kind: String => example("CAMUser");
+            /// Name of the caller: `root`, the name of a sub-user, or `role/NAME:session` for a role. Null if it is unknown.
+            /// This field is a cetcd extension.
+            "UserName" user_name: Option<String> => example("ci");
         }
         example_request: "{}",
-        example_response: r#"{"Response":{"Arn":"qcs::cam:100000000001:uin/100000000011","AccountId":"100000000001","UserId":"100000000011","PrincipalId":"100000000011","Type":"CAMUser","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Arn":"qcs::cam:100000000001:uin/100000000011","AccountId":"100000000001","UserId":"100000000011","PrincipalId":"100000000011","Type":"CAMUser","UserName":"ci","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

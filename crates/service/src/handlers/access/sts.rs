@@ -59,7 +59,8 @@ impl Handler<GetCallerIdentity> for Service {
             },
         };
         let (account_id, kind) = (account.to_string(), kind.to_owned());
-        Ok(GetCallerIdentityResponse { arn, account_id, user_id, principal_id, kind })
+        let user_name = self.accounts.user_name(account, user);
+        Ok(GetCallerIdentityResponse { arn, account_id, user_id, principal_id, kind, user_name })
     }
 }
 
