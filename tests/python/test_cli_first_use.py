@@ -202,6 +202,16 @@ def test_refusal_names_the_flag(server, version, language):
     assert "`--size`" in refusal and "`Size`" not in refusal
 
 
+def test_server_without_etcd_suggests_versions_import(tmp_path):
+    empty = Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path), "CETCD_ETCD_SEARCH_PATH": "false", "CETCD_ETCD_DOWNLOAD": "false"})
+    try:
+        empty.start()
+        assert "cetcd versions import" in cetcd(empty, "create", "orders", code=1)
+        assert "cetcd versions import" in cetcd(empty, "create", "orders", "--version", "v3.5.16", code=3)
+    finally:
+        empty.end()
+
+
 def test_untrusted_certificate_suggests_ca_file(server, tmp_path):
     subprocess.run(
         ["openssl", "req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=localhost", "-keyout", "key.pem", "-out", "cert.pem"],

@@ -87,6 +87,12 @@ fn names<'a>(all: impl Iterator<Item = &'a str>) -> String {
 
 pub(crate) fn version(text: &str, offered: &[EtcdVersion]) -> Result<EtcdVersion, Error> {
     text.parse().ok().filter(|version| offered.contains(version)).ok_or_else(|| {
+        if offered.is_empty() {
+            return refused(
+                format!("The version `{text}` in the parameter `EtcdVersion` is not available, because the server has no etcd version. Run `cetcd versions import BUNDLE` on the server."),
+                format!("参数 `EtcdVersion` 的版本 `{text}` 不可用：服务器上没有任何 etcd 版本。请在服务器上运行 `cetcd versions import BUNDLE`。"),
+            );
+        }
         let known: Vec<String> = offered.iter().map(ToString::to_string).collect();
         let known = names(known.iter().map(String::as_str));
         refused(
