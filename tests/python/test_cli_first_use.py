@@ -90,11 +90,13 @@ def test_create_ends_with_the_endpoint_and_the_next_command(server, created, ord
     assert f"Endpoint: {endpoint} (reachable only from the server itself)" in created
     assert f"cetcd internet enable {orders} --allow" in created
     assert cetcd(server, *created.splitlines()[-1].split("cetcd ", 1)[1].split()).strip() == "OK"
+    (row,) = (line.split() for line in cetcd(server, "list").splitlines() if orders in line)
+    assert row[-2:] == [endpoint, "-"]
     assert "has no open public address" in cetcd(server, "ctl", orders, "--address", "public", "--", "get", "hello", code=1)
 
 
 def test_create_with_allow_opens_and_uses_the_public_address(server, version):
-    assert "no host bits" in cetcd(server, "create", "open", "--allow", "127.0.0.1/8", code=2)
+    assert "Use 127.0.0.0/8 for the network" in cetcd(server, "create", "open", "--allow", "127.0.0.1/8", code=2)
     printed = output_of(server, "create", "open", "--size", "1", "--version", version, "--allow", "127.0.0.0/8")
     assert f"Endpoint: {server.public} (public address, open to 127.0.0.0/8)" in printed
     assert f"--endpoints={server.public} " in cetcd(server, *printed.splitlines()[-1].split("cetcd ", 1)[1].split())
@@ -102,16 +104,32 @@ def test_create_with_allow_opens_and_uses_the_public_address(server, version):
     private = cetcd(server, "get", "open", "-o", "json")["Endpoint"]
     (row,) = (line.split() for line in cetcd(server, "list").splitlines() if " open " in line)
     assert row[-2:] == [private, server.public]
+    assert f"Public endpoint: {server.public}" in shown_on_terminal(server, "credentials", "open")
+    assert "cetcd chose this address" not in printed + cetcd(server, "get", "open")
 
-    # The only public port is taken.
+    # The only public port is taken, so nothing is created.
     failure = cetcd(server, "create", "second", "--size", "1", "--version", version, "--allow", "127.0.0.0/8", code=3)
-    assert "is running, but its public address is not open" in failure and "--allow 127.0.0.0/8`" in failure
-    cetcd(server, "delete", "second")
+    assert "public ports are in use" in failure
+    cetcd(server, "get", "second", code=4)
 
     cetcd(server, "internet", "enable", "open", "--allow", "203.0.113.0/24")
     printed = output_of(server, "credentials", "open", "--write", "tls")
     assert f"etcdctl --endpoints={private} " in printed and f"203.0.113.0/24, use --endpoints={server.public}" in printed
     cetcd(server, "delete", "open")
+
+
+def test_create_reads_values_as_other_commands_do(server, orders, version):
+    def dry_run(*arguments, code=0):
+        return output_of(server, "create", *arguments, "--size", "1", "--version", version, "--dry-run", code=code)
+
+    assert "`DiskSize` appears twice" in dry_run("twice", "--json", '{"DiskSize": 20, "DiskSize": 30}', code=1)
+    assert "would succeed" in dry_run("listed", "--allow", "127.0.0.0/8, 10.0.0.0/8\r")
+    assert f"already used by {orders}" in dry_run(" orders\u200b")
+
+
+def test_near_miss_of_a_name_is_pointed_out(server, orders):
+    for typed, code in (("ORDERS", 4), ("orders ", 4), (orders.upper(), 4), ("orders\r", 3)):
+        assert f"Did you mean `orders` ({orders})?" in cetcd(server, "get", typed, code=code)
 
 
 def test_guessed_commands_work(server, orders):
@@ -154,7 +172,7 @@ def test_private_key_is_printed_on_a_terminal_only_on_request(server, orders):
 def test_top_refreshes(server, orders):
     with on_terminal(server, "top", "--watch") as (_, screen):
         text = read_screen(screen, lambda text: text.count(f"{orders}-etcd-0") >= 2)
-    assert text.count("\x1b[H") >= 2
+    assert text.count("\x1b[H") >= 2 and "\\u001b" not in text
     with following(server, "top", orders, "--watch", "-o", "json") as lines:
         assert [json.loads(next(lines))[0]["InstanceName"] for _ in range(2)] == ["orders", "orders"]
 
@@ -162,6 +180,7 @@ def test_top_refreshes(server, orders):
 def test_audit_log_shows_user_names_instances_and_dry_runs(server, orders):
     key = cetcd(server, "access", "user", "create", "alice", "--policy", "QcloudCetcdFullAccess", "-o", "json")
     alice = {"TENCENTCLOUD_SECRET_ID": key["SecretId"], "TENCENTCLOUD_SECRET_KEY": key["SecretKey"]}
+    assert cetcd(server, "whoami", **alice).splitlines()[1].split()[4:6] == ["alice", "sub-user"]
     cetcd(server, "protect", orders, "--dry-run", **alice)
     cetcd(server, "resize", orders, "1", **alice)
     cetcd(server, "access", "user", "delete", "alice")
@@ -181,6 +200,16 @@ def test_audit_log_shows_user_names_instances_and_dry_runs(server, orders):
 def test_refusal_names_the_flag(server, version, language):
     refusal = cetcd(server, "create", "even", "--size", "2", "--version", version, "--language", language, code=3)
     assert "`--size`" in refusal and "`Size`" not in refusal
+
+
+def test_server_without_etcd_suggests_versions_import(tmp_path):
+    empty = Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path), "CETCD_ETCD_SEARCH_PATH": "false", "CETCD_ETCD_DOWNLOAD": "false"})
+    try:
+        empty.start()
+        assert "cetcd versions import" in cetcd(empty, "create", "orders", code=1)
+        assert "cetcd versions import" in cetcd(empty, "create", "orders", "--version", "v3.5.16", code=3)
+    finally:
+        empty.end()
 
 
 def test_untrusted_certificate_suggests_ca_file(server, tmp_path):

@@ -7,7 +7,7 @@ use clap::Subcommand;
 use super::{
     change::{Wait, change},
     client::Client,
-    output::{cell, say},
+    output::{cell, inform, say},
 };
 
 /// A public address of an instance.
@@ -18,7 +18,7 @@ pub enum Internet {
         /// Name or ID of the instance
         id: String,
         /// Network allowed to connect, such as 203.0.113.0/24 or 2001:db8::/32 (repeatable)
-        #[arg(long, value_name = "CIDR", required = true, value_parser = super::arguments::trimmed)]
+        #[arg(long, value_name = "CIDR", required = true, value_delimiter = ',', value_parser = super::arguments::trimmed)]
         allow: Vec<String>,
         #[command(flatten)]
         wait: Wait,
@@ -45,6 +45,9 @@ pub fn run(client: &Client, internet: &Internet) -> Result<()> {
             let now = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
             if now.open {
                 say!("{}", cell!(now.endpoint))?;
+                if now.address_detected {
+                    inform!("{}", super::address::DETECTED);
+                }
             }
             Ok(())
         }
