@@ -889,7 +889,7 @@ export interface GetCallerIdentityResponse {
   UserId: string
   PrincipalId: string
   Type: string
-  UserName: string | null
+  UserName?: string | null
   RequestId: string
 }
 

@@ -47,7 +47,7 @@ pub struct Create {
     /// Subnet for the client endpoint [default: the first member subnet]
     #[arg(long)]
     service_subnet: Option<String>,
-    /// Network that may connect from other machines, such as 10.0.0.0/8 (repeatable) [default: this machine only]
+    /// Network that may connect from other machines, such as 10.0.0.0/8 (repeatable) [default: the server only]
     #[arg(long, value_name = "CIDR", value_delimiter = ',')]
     allow: Vec<IpNet>,
     /// Description of the instance
