@@ -153,7 +153,7 @@ def test_printed_text_stays_text(server, instance, tmp_path):
         server, "api", "call", "DescribeEtcdConfiguration", "--json", json.dumps({"InstanceId": NAME}), "-o", "yaml"
     )
     assert "one\\ntwo\\u202e" in output_of_diff(server, json.dumps({"Name": NAME, "Description": "one\ntwo\u202e"}))
-    assert "\\u001b[2J" in cetcd(server, "diff", "-f", "\x1b[2J", code=1)
+    assert "\\u001b[2J" in cetcd(server, "diff", "-f", "a\x1b[2J", code=1)
 
 
 def test_reused_name_warns_and_asks_a_person(server, instance):

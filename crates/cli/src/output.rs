@@ -195,7 +195,8 @@ pub fn print_data(format: Format, data: &Value) -> Result<()> {
 fn table(headings: &[&str], rows: Vec<Vec<String>>) -> String {
     let mut table = Table::new();
     table.load_preset(NOTHING).set_header(headings.iter().map(|heading| heading.to_uppercase()));
-    if std::io::stdout().is_terminal() {
+    // A terminal whose size was never set has a width of 0.
+    if std::io::stdout().is_terminal() && table.width() != Some(0) {
         table.set_content_arrangement(ContentArrangement::Dynamic);
     }
     table.add_rows(rows.iter().map(|row| row.iter().map(|cell| one_line(cell))));

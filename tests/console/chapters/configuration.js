@@ -2,7 +2,7 @@
 'use strict';
 
 const assert = require('node:assert/strict');
-const { isSound } = require('../browser.js');
+const { ORIGIN, isSound } = require('../browser.js');
 const { chapter, dialog, setting, tab } = require('../story.js');
 
 const shows = (name, value) => setting(name).locator('[data-value]').getByText(value, { exact: true }).waitFor();
@@ -12,7 +12,8 @@ async function submit(name = 'Apply') {
   await dialog().waitFor({ state: 'detached' });
 }
 
-chapter('the configuration shows the current state and no open form', async ({ page }) => {
+chapter('the configuration shows the current state and no open form', async ({ page, id }) => {
+  await page.goto(`${ORIGIN}/instances/${id}`);
   await tab('Configuration').click();
   await shows('Authentication', 'Off');
   await shows('Automatic compaction', 'Keeps 1h of history');
