@@ -179,18 +179,14 @@ impl Credentials for Accounts {
             return Some("root".to_owned());
         }
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
-        match user.split_once(':') {
-            Some((role, session)) => {
-                let role = known.roles.get(&record::role_key(account, role.parse().ok()?))?;
-                Some(format!("role/{}:{session}", role.name))
-            }
-            None => {
-                let name = &known.profiles.get(&record::profile_key(account, user))?.name;
-                // A sub-user may have any name. Its requests must not pass for those of the root user or of a role.
-                let is_ambiguous = name.eq_ignore_ascii_case("root") || name.contains('/');
-                Some(if is_ambiguous { format!("user/{name}") } else { name.clone() })
-            }
+        if let Some((role, session)) = user.split_once(':') {
+            let role = known.roles.get(&record::role_key(account, role.parse().ok()?))?;
+            return Some(format!("role/{}:{session}", role.name));
         }
+        let name = &known.profiles.get(&record::profile_key(account, user))?.name;
+        // A sub-user may have any name. Its requests must not pass for those of the root user or of a role.
+        let is_ambiguous = name.eq_ignore_ascii_case("root") || name.contains('/');
+        Some(if is_ambiguous { format!("user/{name}") } else { name.clone() })
     }
 }
 

@@ -98,7 +98,7 @@ fn restore_is_not_suggested_while_the_only_member_is_busy() {
         let (instance, mut status, observed) = with(none_serves(1, &[0], 600), 0, liveness);
         let (since, unresponsive) = (at(NOW - 600), vec![0]);
         let (lost, survivors, misplaced, joined_at, strangers) = Default::default();
-        let loss = QuorumLoss {
+        let outage = QuorumLoss {
             since,
             joined_at,
             strangers,
@@ -109,7 +109,7 @@ fn restore_is_not_suggested_while_the_only_member_is_busy() {
             survivors,
             misplaced,
         };
-        status.quorum = QuorumState::Lost(loss);
+        status.quorum = QuorumState::Lost(outage);
         let found = conditions(&Given::default().inputs(&instance, &status, &observed, at(NOW)));
         status.conditions =
             found.into_iter().map(|(kind, holds, reason)| Condition::new(kind, holds, reason, since)).collect();
