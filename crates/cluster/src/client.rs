@@ -182,14 +182,15 @@ impl ClusterClient {
             let other = Target { url, ..target.clone() };
             let client = self.connect_as(&other, Use::Probes, COMMON_NAME).await;
             let session = self.over(&other, client)?;
-            match self.in_time(&other, session.log_in_as_user()).await {
+            // Not `in_time`: it would drop the kept connection, and the next attempt would not know this member.
+            match tokio::time::timeout(self.options.timeout, session.log_in_as_user()).await {
                 Ok(Ok(())) => {}
                 Ok(Err(failure)) => {
                     why = unwell(&other, failure);
                     continue;
                 }
-                Err(error) => {
-                    why = error;
+                Err(_) => {
+                    why = not_serving(&other, too_slow(self.options.timeout));
                     continue;
                 }
             }
