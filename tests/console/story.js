@@ -11,8 +11,8 @@ const { after, before, test } = require('node:test');
 const { setTimeout: sleep } = require('node:timers/promises');
 const { PATIENCE, start, stop, visit } = require('./browser.js');
 
-/** The long form (`--e2e`) looks at every view in every dress. `make pictures` needs it for the pictures of outages. */
-const LONG = process.env.CETCD_TEST_LONG === '1' || Boolean(process.env.CETCD_TEST_PICTURES);
+/** The long form (`--e2e`) adds the slow outages and checks more pages on a phone. */
+const LONG = process.env.CETCD_TEST_LONG === '1';
 /** Whether the server has a binary to run a Prometheus with. */
 const PROMETHEUS = process.env.CETCD_TEST_PROMETHEUS === '1';
 

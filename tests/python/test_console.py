@@ -54,14 +54,14 @@ def place_to_visit(server):
 def visit(server, version, story, long=False):
     modules, browser = prepared("console"), prepared("chromium")
     with place_to_visit(server) as host:
-        run(server, version, ["node", "--test", str(ROOT / "tests/console" / story)], patience=600, NODE_PATH=modules,
+        run(server, version, ["node", "--test", str(ROOT / "tests/console" / story)], patience=1500, NODE_PATH=modules,
             CETCD_TEST_ENDPOINT=host, CETCD_TEST_LONG="1" if long else "", CETCD_TEST_ALERTMANAGER=server.settings["CETCD_ALERTS_ALERTMANAGER"],
             CETCD_TEST_PROMETHEUS="1" if server.settings["CETCD_PROMETHEUS_BINARY"] else "", CETCD_TEST_CHROMIUM=browser, CETCD_TEST_DATA_DIR=str(server.data_dir),
             CETCD_TEST_ETCDCTL=str(VERSIONS / version / "etcdctl"))
 
 
 @pytest.mark.e2e
-@pytest.mark.timeout(900)
+@pytest.mark.timeout(1800)  # About 50 chapters, on cores shared with other tests. Each step has its own timeout.
 def test_a_life_by_the_console(server, version, e2e):
     visit(server, version, "console.test.js", long=e2e)
 
