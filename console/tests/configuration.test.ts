@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest'
-import { translate, type Translate } from '../src/i18n'
+import { type Translate, translate } from '../src/i18n'
 import { describeCompaction } from '../src/pages/configuration/describe'
 
 const t = ((key, values) => translate('en', key, values)) as Translate
@@ -9,6 +9,7 @@ test('compaction is off unless the server reports a retention', () => {
 })
 
 test('a plain number means hours or revisions, depending on the mode', () => {
-  const describe = (AutoCompactionMode: string) => describeCompaction(t, { AutoCompactionMode, AutoCompactionRetention: '12' })
+  const describe = (AutoCompactionMode: string) =>
+    describeCompaction(t, { AutoCompactionMode, AutoCompactionRetention: '12' })
   expect(['periodic', 'revision'].map(describe)).toEqual(['Keeps 12h of history', 'Keeps the last 12 revisions'])
 })

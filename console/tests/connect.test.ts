@@ -22,7 +22,8 @@ describe('addresses', () => {
   test('only a loopback address is marked as local', () => {
     expect(addressesOf(local, null, '10.0.0.5')).toEqual([{ kind: 'private', url: local, isLocal: true }])
     expect(addressesOf(service, null, '10.0.0.5')).toEqual([{ kind: 'private', url: service, isLocal: false }])
-    for (const host of ['127.example.com', 'localhost.example.com', '[::10]']) expect(isLoopback(host), host).toBe(false)
+    for (const host of ['127.example.com', 'localhost.example.com', '[::10]'])
+      expect(isLoopback(host), host).toBe(false)
   })
 
   test('an instance without an endpoint has no addresses', () => expect(urls('', null, 'localhost')).toEqual([]))
@@ -42,7 +43,13 @@ describe('allowed networks', () => {
 
 describe('inline code', () => {
   test('is found between backticks', () => {
-    expect(splitCode('Run `cetcd logs`, then `cetcd doctor`.')).toEqual(['Run ', 'cetcd logs', ', then ', 'cetcd doctor', '.'])
+    expect(splitCode('Run `cetcd logs`, then `cetcd doctor`.')).toEqual([
+      'Run ',
+      'cetcd logs',
+      ', then ',
+      'cetcd doctor',
+      '.',
+    ])
   })
 
   test('is left alone if a quoted value contains a backtick', () => {

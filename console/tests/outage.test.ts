@@ -7,13 +7,15 @@ const source = (path: string) => readFileSync(new URL(`../../crates/core/src/${p
 const withoutButton = (commands: string[]) => [...new Set(commands.filter((command) => !fixFor(command)))].sort()
 
 test('every next step of the server has a button', () => {
-  const commands = [...source('next_step.rs').matchAll(/format!\(\s*"(cetcd [^"]+)"/g)].map(([, command]) => command!)
+  const commands = [...source('next_step.rs').matchAll(/format!\(\s*"(cetcd [^"]+)"/g)].map(([, command]) =>
+    String(command),
+  )
   expect(commands.length).toBeGreaterThan(10)
   expect(withoutButton(commands)).toEqual([])
 })
 
 test('every condition has a button, unless its command needs a terminal', () => {
-  const commands = [...source('condition/kind.rs').matchAll(/next: "([^"]+)"/g)].map(([, command]) => command!)
+  const commands = [...source('condition/kind.rs').matchAll(/next: "([^"]+)"/g)].map(([, command]) => String(command))
   expect(withoutButton(commands)).toEqual(['cetcd ctl ID -- member list', 'cetcd doctor'])
 })
 

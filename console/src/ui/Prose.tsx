@@ -6,6 +6,7 @@ export function Prose({ text }: { text: string | null | undefined }) {
     index % 2 === 0 ? (
       part
     ) : (
+      // biome-ignore lint/suspicious/noArrayIndexKey: the parts have no state, and only their position identifies them
       <code key={index} className="inline-code">
         {part || '""'}
       </code>

@@ -1,5 +1,4 @@
 // The banner above an instance's tabs: the cause of a problem, and the button that fixes it.
-'use strict';
 
 const assert = require('node:assert/strict');
 const { ORIGIN, isSound, picture, signIn, visit } = require('../browser.js');
@@ -30,8 +29,13 @@ chapter("the banner's button sends the request that the server suggests", async 
     [`cetcd renew ${id} --months 1`, 'Renew instance', '3', 'RenewEtcdInstance', { InstanceId, Period: 3 }],
     [`cetcd auth password ${id}`, 'Enter root password', 'secret', 'ModifyEtcdAttribute', { InstanceId, Password: 'secret' }],
     [`cetcd settings ${id} --disk-size GB`, 'Increase disk size', '40', 'ModifyEtcdSettings', { InstanceId, DiskSize: 40 }],
-    [`cetcd snapshot restore ${id} monday --replace --skip-backup`, 'Restore a snapshot', NAME, 'RestoreEtcdSnapshot',
-      { InstanceId, SnapshotName: 'monday', SkipBackup: true }],
+    [
+      `cetcd snapshot restore ${id} monday --replace --skip-backup`,
+      'Restore a snapshot',
+      NAME,
+      'RestoreEtcdSnapshot',
+      { InstanceId, SnapshotName: 'monday', SkipBackup: true },
+    ],
   ];
   const next = { command: 'cetcd doctor' };
   const page = await visitWithSuggestion(id, next);
@@ -81,19 +85,23 @@ chapter("a pause is ended from the banner, and the user's note stays text", asyn
   await page.locator('[data-healthy=true]').waitFor();
 });
 
-chapter('a cluster that lost all its data is restored from the banner', async ({ page, id, etcdctl }) => {
-  await page.goto(`${ORIGIN}/instances/${id}/snapshots`);
-  await page.getByRole('region', { name: 'Snapshots', exact: true }).locator('[data-status=done]').first().waitFor();
-  await tab('Overview').click();
-  await page.locator('[data-role=Leader]').waitFor();
-  lose(await members().evaluateAll((all) => all.map((one) => one.dataset.member)));
-  const banner = page.locator('[data-trouble]');
-  await banner.getByRole('button', { name: 'Restore a snapshot' }).click();
-  await until('a snapshot is chosen', () => dialog().getByRole('combobox').inputValue());
-  await isSound(page, 'the restore from the banner');
-  await picture(page, 'outage-restore');
-  await confirmByName();
-  await page.locator('[data-healthy=true]').waitFor();
-  await page.locator('main .heading [data-status=running]').waitFor();
-  assert.match(etcdctl('get hello'), /^hello\nworld\n$/);
-}, !LONG && 'it is slow: the long form runs it');
+chapter(
+  'a cluster that lost all its data is restored from the banner',
+  async ({ page, id, etcdctl }) => {
+    await page.goto(`${ORIGIN}/instances/${id}/snapshots`);
+    await page.getByRole('region', { name: 'Snapshots', exact: true }).locator('[data-status=done]').first().waitFor();
+    await tab('Overview').click();
+    await page.locator('[data-role=Leader]').waitFor();
+    lose(await members().evaluateAll((all) => all.map((one) => one.dataset.member)));
+    const banner = page.locator('[data-trouble]');
+    await banner.getByRole('button', { name: 'Restore a snapshot' }).click();
+    await until('a snapshot is chosen', () => dialog().getByRole('combobox').inputValue());
+    await isSound(page, 'the restore from the banner');
+    await picture(page, 'outage-restore');
+    await confirmByName();
+    await page.locator('[data-healthy=true]').waitFor();
+    await page.locator('main .heading [data-status=running]').waitFor();
+    assert.match(etcdctl('get hello'), /^hello\nworld\n$/);
+  },
+  !LONG && 'it is slow: the long form runs it',
+);

@@ -1,5 +1,4 @@
 // The Configuration tab: the current state first, and a dialog for each change.
-'use strict';
 
 const assert = require('node:assert/strict');
 const { ORIGIN, isSound } = require('../browser.js');

@@ -1,5 +1,4 @@
 // The Connect tab: the public address, its allowed networks and issued certificates.
-'use strict';
 
 const assert = require('node:assert/strict');
 const fs = require('node:fs');

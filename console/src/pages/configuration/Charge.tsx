@@ -17,7 +17,10 @@ export function Charge({ instance: { InstanceId: id } }: State) {
   const usage = useRead('DescribeEtcdUsage', { InstanceIds: [id], Limit: 1 }, { enabled: isKnown }).data
   if (!charge) return null
   const total = usage?.Total
-  const cost = total?.Cost !== null && total?.Cost !== undefined ? t('charge.cost', { cost: `${total.Cost} ${usage?.Currency}` }) : ''
+  const cost =
+    total?.Cost !== null && total?.Cost !== undefined
+      ? t('charge.cost', { cost: `${total.Cost} ${usage?.Currency}` })
+      : ''
   const prepaid = charge.ExpiresAt && (
     <>
       {t('charge.ends')} <Time at={charge.ExpiresAt} />
@@ -38,7 +41,12 @@ function RenewalEditor() {
   const t = useT()
   const [months, setMonths] = useState('1')
   return (
-    <Editor action="RenewEtcdInstance" request={{ Period: numberOf(months) }} hint={t('charge.prepaid')} submit={t('charge.renew')}>
+    <Editor
+      action="RenewEtcdInstance"
+      request={{ Period: numberOf(months) }}
+      hint={t('charge.prepaid')}
+      submit={t('charge.renew')}
+    >
       {(form) => (
         <Field label={t('charge.months')} problem={form.problem('Period')}>
           {(control) => <Input {...control} value={months} onChange={setMonths} inputMode="numeric" />}

@@ -12,7 +12,7 @@ import { Select } from '../../ui/Select'
 import { numberOf } from '../../ui/useForm'
 import { SIZES } from '../create/request'
 import { SubnetChoice } from '../SubnetChoice'
-import { Editor, Setting, type Config, type State } from './Setting'
+import { type Config, Editor, Setting, type State } from './Setting'
 
 export function Size({ instance, config }: State) {
   const t = useT()
@@ -32,13 +32,29 @@ export function Size({ instance, config }: State) {
 function SizeEditor({ current }: { current: number }) {
   const t = useT()
   const [size, setSize] = useState(current)
-  const choices = SIZES.map((value) => ({ value: String(value), label: value === current ? t('form.current', { value }) : String(value) }))
+  const choices = SIZES.map((value) => ({
+    value: String(value),
+    label: value === current ? t('form.current', { value }) : String(value),
+  }))
   return (
-    <Editor action="ResizeEtcdInstance" request={{ Size: size }} hint={t('resize.hint')} submit={t('resize.submit')} disabled={size === current}>
+    <Editor
+      action="ResizeEtcdInstance"
+      request={{ Size: size }}
+      hint={t('resize.hint')}
+      submit={t('resize.submit')}
+      disabled={size === current}
+    >
       {(form) => (
         <>
           <Field label={t('form.size')} problem={form.problem('Size')}>
-            {(control) => <Select {...control} value={String(size)} onChange={(value) => setSize(Number(value))} choices={choices} />}
+            {(control) => (
+              <Select
+                {...control}
+                value={String(size)}
+                onChange={(value) => setSize(Number(value))}
+                choices={choices}
+              />
+            )}
           </Field>
           {size === 1 && current > 1 && <Alert theme="warning" message={t('resize.alone')} />}
         </>
@@ -50,7 +66,10 @@ function SizeEditor({ current }: { current: number }) {
 export function Version({ instance: { Version: version } }: State) {
   const t = useT()
   const offered = useRead('DescribeEtcdAvailableVersions', {}, { staleTime: 60_000 }).data
-  const targets = upgradeTargets(version, (offered?.Versions ?? []).map((known) => known.Version ?? ''))
+  const targets = upgradeTargets(
+    version,
+    (offered?.Versions ?? []).map((known) => known.Version ?? ''),
+  )
   return (
     <Setting
       title={t('upgrade.title')}
@@ -66,10 +85,22 @@ function VersionEditor({ version, targets }: { version: string; targets: string[
   const t = useT()
   const [chosen, choose] = useState(targets[0] ?? '')
   return (
-    <Editor action="UpgradeEtcdInstance" request={{ EtcdVersion: chosen }} hint={t('upgrade.hint')} submit={t('upgrade.submit')}>
+    <Editor
+      action="UpgradeEtcdInstance"
+      request={{ EtcdVersion: chosen }}
+      hint={t('upgrade.hint')}
+      submit={t('upgrade.submit')}
+    >
       {() => (
         <Field label={t('upgrade.to', { version })}>
-          {(control) => <Select {...control} value={chosen} onChange={choose} choices={targets.map((value) => ({ value, label: value }))} />}
+          {(control) => (
+            <Select
+              {...control}
+              value={chosen}
+              onChange={choose}
+              choices={targets.map((value) => ({ value, label: value }))}
+            />
+          )}
         </Field>
       )}
     </Editor>
@@ -78,7 +109,9 @@ function VersionEditor({ version, targets }: { version: string; targets: string[
 
 export function Machines({ config }: State) {
   const t = useT()
-  const value = config && (config.Cpu && config.Mem ? t('machines.value', { cpu: config.Cpu, memory: config.Mem }) : t('machines.none'))
+  const value =
+    config &&
+    (config.Cpu && config.Mem ? t('machines.value', { cpu: config.Cpu, memory: config.Mem }) : t('machines.none'))
   return <Setting title={t('machines.title')} value={value} editor={config && <MachinesEditor config={config} />} />
 }
 
@@ -90,7 +123,12 @@ function MachinesEditor({ config }: { config: Config }) {
   const InstanceConfig = { Cpu: numberOf(cpu), Mem: numberOf(memory), Size: config.Size }
   const unchanged = InstanceConfig.Cpu === (config.Cpu ?? undefined) && InstanceConfig.Mem === (config.Mem ?? undefined)
   return (
-    <Editor action="ModifyEtcdConfiguration" request={{ InstanceConfig }} hint={t('machines.hint')} disabled={unchanged}>
+    <Editor
+      action="ModifyEtcdConfiguration"
+      request={{ InstanceConfig }}
+      hint={t('machines.hint')}
+      disabled={unchanged}
+    >
       {(form) => (
         <div className="row">
           <Field label={t('machines.cpu')} problem={form.problem('InstanceConfig.Cpu')}>
@@ -129,7 +167,9 @@ function SubnetsEditor({ vpc, current }: { vpc: string; current: string[] }) {
       submit={t('subnets.submit')}
       disabled={chosen.length === 0 || unchanged}
     >
-      {(form) => <SubnetChoice subnets={subnets} value={chosen} onChange={choose} problem={form.problem('SubnetIds')} />}
+      {(form) => (
+        <SubnetChoice subnets={subnets} value={chosen} onChange={choose} problem={form.problem('SubnetIds')} />
+      )}
     </Editor>
   )
 }

@@ -43,7 +43,9 @@ function CompactionEditor({ current }: { current: Current }) {
     >
       {(form) => (
         <div className="row">
-          <Field label={t('compaction.mode')}>{(control) => <Select {...control} value={mode} onChange={setMode} choices={modes} />}</Field>
+          <Field label={t('compaction.mode')}>
+            {(control) => <Select {...control} value={mode} onChange={setMode} choices={modes} />}
+          </Field>
           <Field
             label={t('compaction.retention')}
             hint={t(mode === 'periodic' ? 'compaction.periodicHint' : 'compaction.revisionHint')}

@@ -6,12 +6,14 @@ import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input, Textarea } from '../../ui/Input'
 import { given } from '../../ui/useForm'
-import { Editor, Setting, useOnOff, type State } from './Setting'
+import { Editor, Setting, type State, useOnOff } from './Setting'
 
 export function Names({ instance }: State) {
   const t = useT()
   const note = instance.Description && <span className="pre">{instance.Description}</span>
-  return <Setting title={t('names.title')} value={instance.Name} note={note} editor={<NamesEditor instance={instance} />} />
+  return (
+    <Setting title={t('names.title')} value={instance.Name} note={note} editor={<NamesEditor instance={instance} />} />
+  )
 }
 
 function NamesEditor({ instance }: { instance: Etcd }) {

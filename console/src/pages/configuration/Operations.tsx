@@ -11,7 +11,11 @@ import { given } from '../../ui/useForm'
 import { Editor, Setting, type State } from './Setting'
 
 /** The actions, and the types of their tasks. */
-const OPERATIONS = { RestartEtcdMembers: 'restart_members', MoveEtcdLeader: 'move_leader', DefragmentEtcdMembers: 'defragment_members' }
+const OPERATIONS = {
+  RestartEtcdMembers: 'restart_members',
+  MoveEtcdLeader: 'move_leader',
+  DefragmentEtcdMembers: 'defragment_members',
+}
 
 export function Operations({ instance }: State) {
   const t = useT()
@@ -38,8 +42,12 @@ function OperationsEditor({ instance }: { instance: Etcd }) {
     <Editor action={action} request={given({ Member: member })} hint={t('operate.hint')} submit={t('operate.submit')}>
       {() => (
         <div className="row">
-          <Field label={t('operate.kind')}>{(control) => <Select {...control} value={action} onChange={setAction} choices={actions} />}</Field>
-          <Field label={t('logs.member')}>{(control) => <Select {...control} value={member} onChange={setMember} choices={members} />}</Field>
+          <Field label={t('operate.kind')}>
+            {(control) => <Select {...control} value={action} onChange={setAction} choices={actions} />}
+          </Field>
+          <Field label={t('logs.member')}>
+            {(control) => <Select {...control} value={member} onChange={setMember} choices={members} />}
+          </Field>
         </div>
       )}
     </Editor>
@@ -50,7 +58,8 @@ export function Pause({ instance: { InstanceId } }: State) {
   const t = useT()
   const health = useHealth(InstanceId)
   const paused = health.data?.Conditions?.find(({ Type, Holds }) => Type === 'Managed' && !Holds)
-  const state = health.data && (paused ? <span className="status status-warn">{t('pause.paused')}</span> : t('configuration.on'))
+  const state =
+    health.data && (paused ? <span className="status status-warn">{t('pause.paused')}</span> : t('configuration.on'))
   return (
     // The pause is in effect when the condition reports it, not when the request is accepted.
     <Setting

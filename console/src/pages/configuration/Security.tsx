@@ -9,12 +9,14 @@ import { Input } from '../../ui/Input'
 import { Alert } from '../../ui/Notice'
 import { Select } from '../../ui/Select'
 import { given } from '../../ui/useForm'
-import { Editor, Setting, useOnOff, type State } from './Setting'
+import { Editor, Setting, type State, useOnOff } from './Setting'
 
 export function Transport({ config }: State) {
   const t = useT()
   const security = config?.SecuritySettings
-  const value = security && t(!security.Https ? 'configuration.off' : security.ClientCertAuth ? 'transport.mutual' : 'transport.server')
+  const value =
+    security &&
+    t(!security.Https ? 'configuration.off' : security.ClientCertAuth ? 'transport.mutual' : 'transport.server')
   return <Setting title={t('transport.title')} value={value} note={t('transport.fixed')} />
 }
 
@@ -24,9 +26,14 @@ export function Transport({ config }: State) {
  */
 function useUsers({ InstanceId, Status }: Etcd) {
   const users = useRead('DescribeEtcdUsers', { InstanceId, Limit: 1 })
-  const finished = useTasks(InstanceId).data?.filter((task) => task.LifeState !== 'process').map((task) => task.TaskID).join()
+  const finished = useTasks(InstanceId)
+    .data?.filter((task) => task.LifeState !== 'process')
+    .map((task) => task.TaskID)
+    .join()
   const { refetch, error, errorUpdatedAt } = users
+  // biome-ignore lint/correctness/useExhaustiveDependencies: a finished task or a new status is the reason to ask again
   useEffect(() => void refetch(), [refetch, finished, Status])
+  // biome-ignore lint/correctness/useExhaustiveDependencies: each failure starts a new timer, even with the same error
   useEffect(() => {
     if (!error) return
     const timer = setTimeout(() => void refetch(), CALM)
@@ -70,12 +77,22 @@ function AuthenticationEditor({ current }: { current: boolean | undefined }) {
     >
       {(form) => (
         <>
-          <Field label={t('auth.enable')}>{(control) => <Select {...control} value={chosen} onChange={choose} choices={choices} />}</Field>
+          <Field label={t('auth.enable')}>
+            {(control) => <Select {...control} value={chosen} onChange={choose} choices={choices} />}
+          </Field>
           {change === 'off' ? (
             <Alert theme="warning" message={t('auth.offWarning')} />
           ) : (
             <Field label={t('auth.password')} hint={t('auth.passwordHint')} problem={form.problem('Password')}>
-              {(control) => <Input {...control} type="password" autoComplete="new-password" value={password} onChange={setPassword} />}
+              {(control) => (
+                <Input
+                  {...control}
+                  type="password"
+                  autoComplete="new-password"
+                  value={password}
+                  onChange={setPassword}
+                />
+              )}
             </Field>
           )}
         </>

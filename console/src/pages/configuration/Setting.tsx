@@ -1,13 +1,13 @@
 // One row of the Configuration tab: a setting's current value, and the dialog that changes it.
 
-import { createContext, useContext, useId, useState, type ReactNode } from 'react'
+import { createContext, type ReactNode, useContext, useId, useState } from 'react'
 import type { ResponseOf } from '../../api/client'
 import type { Etcd } from '../../api/types'
 import { useT } from '../../i18n'
 import { FormDialog } from '../../ui/FormDialog'
 import { Outcome } from '../../ui/Outcome'
 import { Button } from '../../ui/td'
-import { useForm, type Form } from '../../ui/useForm'
+import { type Form, useForm } from '../../ui/useForm'
 import { useShownInstance } from '../instance/context'
 
 export type Config = ResponseOf<'DescribeEtcdConfiguration'>
@@ -61,7 +61,7 @@ export function Setting({ title, value, note, action, editor, silent = false }: 
     setOpen(true)
   }
   return (
-    <div className="setting" role="group" aria-labelledby={id}>
+    <fieldset className="setting" aria-labelledby={id}>
       <h3 id={id}>{title}</h3>
       <div className="setting-value">
         <div data-value>{value ?? t('configuration.unknown')}</div>
@@ -74,9 +74,11 @@ export function Setting({ title, value, note, action, editor, silent = false }: 
         </Button>
       )}
       {open && (
-        <EditingContext value={{ title, close: () => setOpen(false), accept: (task) => setAccepted({ task }) }}>{editor}</EditingContext>
+        <EditingContext value={{ title, close: () => setOpen(false), accept: (task) => setAccepted({ task }) }}>
+          {editor}
+        </EditingContext>
       )}
-    </div>
+    </fieldset>
   )
 }
 
@@ -98,7 +100,13 @@ export function Editor({ action, request, hint, submit, disabled = false, childr
   const { InstanceId } = useShownInstance()
   const form = useForm(action, { InstanceId, ...request }, (_answer, task) => editing.accept(task))
   return (
-    <FormDialog title={editing.title} form={form} submit={submit ?? t('form.apply')} disabled={disabled} onClose={editing.close}>
+    <FormDialog
+      title={editing.title}
+      form={form}
+      submit={submit ?? t('form.apply')}
+      disabled={disabled}
+      onClose={editing.close}
+    >
       <p className="quiet">{hint}</p>
       {children?.(form)}
     </FormDialog>

@@ -7,13 +7,24 @@ import { Input } from '../../ui/Input'
 import { Select } from '../../ui/Select'
 import { numberOf } from '../../ui/useForm'
 import { bytes } from '../snapshots/backups'
-import { Editor, Setting, useOnOff, type Config, type State } from './Setting'
+import { type Config, Editor, Setting, type State, useOnOff } from './Setting'
 
-const NUMBERS = ['DiskSize', 'MaxRequestBytes', 'MaxTxnOps', 'SnapshotCount', 'HeartbeatInterval', 'ElectionTimeout'] as const
-type Name = (typeof NUMBERS)[number] | 'CustomDomains' | 'CustomIPs' | 'MaintenanceWindow' | 'AutoUpgrade' | 'LeaseCheckpoints'
+const NUMBERS = [
+  'DiskSize',
+  'MaxRequestBytes',
+  'MaxTxnOps',
+  'SnapshotCount',
+  'HeartbeatInterval',
+  'ElectionTimeout',
+] as const
+type Name =
+  (typeof NUMBERS)[number] | 'CustomDomains' | 'CustomIPs' | 'MaintenanceWindow' | 'AutoUpgrade' | 'LeaseCheckpoints'
 
 /** The API's values for "On" and "Off". */
-const SWITCHES: Partial<Record<Name, readonly [string, string]>> = { AutoUpgrade: ['patch', 'off'], LeaseCheckpoints: ['true', 'false'] }
+const SWITCHES: Partial<Record<Name, readonly [string, string]>> = {
+  AutoUpgrade: ['patch', 'off'],
+  LeaseCheckpoints: ['true', 'false'],
+}
 
 export function Disk({ config }: State) {
   const t = useT()
@@ -34,7 +45,11 @@ export function CertificateNames({ config }: State) {
     <Setting
       title={t('settings.names')}
       value={names && (names.join(', ') || t('settings.namesNone'))}
-      editor={config && <SettingsEditor config={config} names={['CustomDomains', 'CustomIPs']} hint={t('settings.namesHint')} />}
+      editor={
+        config && (
+          <SettingsEditor config={config} names={['CustomDomains', 'CustomIPs']} hint={t('settings.namesHint')} />
+        )
+      }
     />
   )
 }
@@ -56,7 +71,11 @@ export function Limits({ config }: State) {
     <Setting
       title={t('settings.limits')}
       value={config && t('settings.limitsValue', { size: bytes(config.MaxRequestBytes), operations: config.MaxTxnOps })}
-      editor={config && <SettingsEditor config={config} names={['MaxRequestBytes', 'MaxTxnOps']} hint={t('settings.restarts')} />}
+      editor={
+        config && (
+          <SettingsEditor config={config} names={['MaxRequestBytes', 'MaxTxnOps']} hint={t('settings.restarts')} />
+        )
+      }
     />
   )
 }
@@ -67,7 +86,9 @@ export function Raft({ config }: State) {
   return (
     <Setting
       title={t('settings.raft')}
-      value={config && t('settings.raftValue', { heartbeat: config.HeartbeatInterval, election: config.ElectionTimeout })}
+      value={
+        config && t('settings.raftValue', { heartbeat: config.HeartbeatInterval, election: config.ElectionTimeout })
+      }
       note={config && t('settings.raftSnapshots', { count: config.SnapshotCount.toLocaleString(t.language) })}
       editor={config && <SettingsEditor config={config} names={names} hint={t('settings.raftHint')} />}
     />
@@ -82,7 +103,9 @@ export function MaintenanceWindow({ config }: State) {
     <Setting
       title={t('settings.MaintenanceWindow')}
       value={config && (own || t('settings.windowDefault'))}
-      editor={config && <SettingsEditor config={config} names={['MaintenanceWindow']} hint={t('settings.windowHint')} />}
+      editor={
+        config && <SettingsEditor config={config} names={['MaintenanceWindow']} hint={t('settings.windowHint')} />
+      }
     />
   )
 }
@@ -110,12 +133,20 @@ function SettingsEditor({ config, names, hint }: { config: Config; names: Name[]
     .map(([name, text]) => [name, parse(name, text)])
     .filter(([, value]) => value !== undefined)
   return (
-    <Editor action="ModifyEtcdSettings" request={Object.fromEntries(changes)} hint={hint} disabled={changes.length === 0}>
+    <Editor
+      action="ModifyEtcdSettings"
+      request={Object.fromEntries(changes)}
+      hint={hint}
+      disabled={changes.length === 0}
+    >
       {(form) =>
         names.map((name) => {
           const value = edited[name] ?? String(config[name] ?? '')
           const onChange = (text: string) => setEdited({ ...edited, [name]: text })
-          const choices = SWITCHES[name]?.map((choice, index) => ({ value: choice, label: t(index === 0 ? 'common.on' : 'common.off') }))
+          const choices = SWITCHES[name]?.map((choice, index) => ({
+            value: choice,
+            label: t(index === 0 ? 'common.on' : 'common.off'),
+          }))
           return (
             <Field key={name} label={t(`settings.${name}`)} problem={form.problem(name)}>
               {(control) =>

@@ -2,10 +2,10 @@
 
 import { useState } from 'react'
 import { useSubnets } from '../../api/subnets'
-import { Prose } from '../../ui/Prose'
 import { useT } from '../../i18n'
-import { NONE, toMonitorSettings, UNWATCHED } from '../prometheus'
+import { Prose } from '../../ui/Prose'
 import { PrometheusChoice, usePrometheus } from '../PrometheusChoice'
+import { NONE, toMonitorSettings, UNWATCHED } from '../prometheus'
 import { Editor, Setting, type State } from './Setting'
 
 export function Watching({ instance }: State) {
@@ -21,7 +21,9 @@ export function Watching({ instance }: State) {
       value={known.isLoading && known.errorUpdateCount === 0 ? t('common.loading') : state}
       note={
         watching && (
-          <Prose text={`${t('watching.reads', { read: watching.Read, members: watching.Members })} ${watching.Reason ?? ''}`} />
+          <Prose
+            text={`${t('watching.reads', { read: watching.Read, members: watching.Members })} ${watching.Reason ?? ''}`}
+          />
         )
       }
       editor={<WatchingEditor vpc={instance.VpcId} current={watching?.by ?? NONE} />}
@@ -41,7 +43,12 @@ function WatchingEditor({ vpc, current }: { vpc: string; current: string }) {
       disabled={watch.by === current}
     >
       {(form) => (
-        <PrometheusChoice label={t('watching.by')} watch={watch} onChange={setWatch} problem={(path) => form.problem(`MonitorSettings.${path}`)} />
+        <PrometheusChoice
+          label={t('watching.by')}
+          watch={watch}
+          onChange={setWatch}
+          problem={(path) => form.problem(`MonitorSettings.${path}`)}
+        />
       )}
     </Editor>
   )

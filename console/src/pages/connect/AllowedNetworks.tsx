@@ -92,7 +92,12 @@ function EditNetworks({ id, allowed, onBegun, onClose }: EditProps) {
   const title = t(before.length > 0 ? 'networks.edit' : 'networks.open')
   return (
     <FormDialog title={title} form={form} submit={t('networks.submit')} onClose={onClose}>
-      <Field label={t('networks.title')} hint={<Prose text={t('networks.hint')} />} problem={form.problem('AllowedNetworks')} required>
+      <Field
+        label={t('networks.title')}
+        hint={<Prose text={t('networks.hint')} />}
+        problem={form.problem('AllowedNetworks')}
+        required
+      >
         {(control) => <Textarea {...control} value={text} onChange={setText} rows={4} spellCheck={false} autoFocus />}
       </Field>
       {before.length === 0 && <p className="quiet">{t('networks.restarts')}</p>}

@@ -11,8 +11,8 @@ import { Alert } from '../../ui/Notice'
 import { Select } from '../../ui/Select'
 import { Empty, Waiting } from '../../ui/States'
 import { Tabs } from '../../ui/Tabs'
-import { addressesOf, isLoopback, type Address } from '../addresses'
 import { AddressList } from '../AddressList'
+import { type Address, addressesOf, isLoopback } from '../addresses'
 import { useShownInstance } from '../instance/context'
 import { Rotation } from '../instance/Rotation'
 import { UnderWay } from '../instance/UnderWay'
@@ -24,7 +24,9 @@ export function ConnectPage() {
   const t = useT()
   const { InstanceId: id, Endpoint: endpoint } = useShownInstance()
   const internet = useInternet(id)
-  const rotation = useTasks(id).data?.find((task) => task.TaskType === 'rotate_credentials' && task.LifeState === 'process')
+  const rotation = useTasks(id).data?.find(
+    (task) => task.TaskType === 'rotate_credentials' && task.LifeState === 'process',
+  )
   const rotates = useHasAction('RotateEtcdCredentials')
   if (!endpoint) return <Empty title={t('access.none')}>{t('access.noneHint')}</Empty>
   // The sample code must not show an address that is replaced a moment later.
@@ -79,7 +81,10 @@ function Snippets({ addresses, tls }: { addresses: Address[]; tls: boolean }) {
       )}
       <Tabs
         label={t('access.snippets')}
-        tabs={clusterSnippets(chosen.url, tls).map(({ name, code }) => ({ name, content: <Code code={code} label={name} /> }))}
+        tabs={clusterSnippets(chosen.url, tls).map(({ name, code }) => ({
+          name,
+          content: <Code code={code} label={name} />,
+        }))}
       />
     </section>
   )

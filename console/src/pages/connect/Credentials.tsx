@@ -37,7 +37,10 @@ export function Credentials({ id }: { id: string }) {
   return (
     <>
       <p className="quiet">{t('access.hint')}</p>
-      <Files save={(part) => void save(part)} notes={{ CACert: t('access.ca'), Cert: t('access.cert'), Key: t('access.key') }} />
+      <Files
+        save={(part) => void save(part)}
+        notes={{ CACert: t('access.ca'), Cert: t('access.cert'), Key: t('access.key') }}
+      />
       {isMissing && <Alert theme="info" role="status" message={t('certificates.notReady')} />}
       {error !== undefined && <Failure error={error} />}
       <p className="quiet small">{t('access.secret')}</p>

@@ -13,8 +13,8 @@ import { Alert } from '../../ui/Notice'
 import { Failure, Waiting } from '../../ui/States'
 import { Status } from '../../ui/Status'
 import { Scrolling, Table } from '../../ui/Table'
-import { Button, RowButton } from '../../ui/td'
 import { Time } from '../../ui/Time'
+import { Button, RowButton } from '../../ui/td'
 import { given, numberOf, useForm } from '../../ui/useForm'
 import { IssuedFiles } from './Credentials'
 
@@ -71,7 +71,10 @@ function CertificateTable({ certificates, onRevoke }: TableProps) {
         rows={certificates}
         id={(row) => row.SerialNumber}
         columns={[
-          { title: t('certificates.user'), cell: (row) => row.CommonName || <span className="quiet">{t('certificates.noUser')}</span> },
+          {
+            title: t('certificates.user'),
+            cell: (row) => row.CommonName || <span className="quiet">{t('certificates.noUser')}</span>,
+          },
           { title: t('certificates.serial'), className: 'mono wrap', cell: (row) => row.SerialNumber },
           { title: t('column.state'), cell: (row) => <Status of="certificate" value={row.State} /> },
           { title: t('certificates.issuedAt'), cell: (row) => <Time at={row.IssuedAt} /> },
@@ -79,7 +82,11 @@ function CertificateTable({ certificates, onRevoke }: TableProps) {
         ]}
         actions={(row) =>
           row.State === 'valid' && (
-            <RowButton danger aria-label={t('certificates.revokeOf', { name: nameOf(row) })} onClick={() => onRevoke(row)}>
+            <RowButton
+              danger
+              aria-label={t('certificates.revokeOf', { name: nameOf(row) })}
+              onClick={() => onRevoke(row)}
+            >
               {t('certificates.revoke')}
             </RowButton>
           )
@@ -99,7 +106,7 @@ function Issue({ id, onIssued, onClose }: DialogProps & { onIssued: (credential:
   const [user, setUser] = useState('')
   const [days, setDays] = useState('365')
   const request = { InstanceId: id, Days: numberOf(days), ...given({ CommonName: user.trim() }) }
-  const form = useForm('IssueEtcdCertificate', request, (answer) => onIssued(answer['Credential'] as EtcdCredential))
+  const form = useForm('IssueEtcdCertificate', request, ({ Credential }) => onIssued(Credential as EtcdCredential))
   return (
     <FormDialog title={t('certificates.issue')} form={form} submit={t('certificates.issue')} onClose={onClose}>
       <Field label={t('certificates.user')} hint={t('certificates.userHint')} problem={form.problem('CommonName')}>

@@ -16,11 +16,20 @@ export function DangerZone() {
         <h2 id="danger-zone">{t('danger.title')}</h2>
         <p className="quiet">{t(instance.DeletionProtection ? 'delete.protected' : 'danger.hint')}</p>
       </div>
-      <Button theme="danger" variant="outline" disabled={instance.Status === 'deleting'} onClick={() => setAsking(true)}>
+      <Button
+        theme="danger"
+        variant="outline"
+        disabled={instance.Status === 'deleting'}
+        onClick={() => setAsking(true)}
+      >
         {t('danger.delete')}
       </Button>
       {asking && (
-        <DeleteInstance instance={instance} onClose={() => setAsking(false)} onDeleted={() => void navigate({ to: '/instances' })} />
+        <DeleteInstance
+          instance={instance}
+          onClose={() => setAsking(false)}
+          onDeleted={() => void navigate({ to: '/instances' })}
+        />
       )}
     </section>
   )

@@ -31,7 +31,13 @@ export function parseLine(text: string): LogLine {
     const time = timeOf(ts)
     // The error explains the message, so it comes first. The caller only helps etcd's developers.
     const { error, caller, ...rest } = others
-    const fields = Object.entries({ error, ...rest, ts: time ? undefined : ts, level: levelOf(level) ? undefined : level, caller })
+    const fields = Object.entries({
+      error,
+      ...rest,
+      ts: time ? undefined : ts,
+      level: levelOf(level) ? undefined : level,
+      caller,
+    })
       .filter(([, value]) => value !== undefined)
       .map(([name, value]): [string, string] => [name, typeof value === 'string' ? value : JSON.stringify(value)])
     return { text, time, level: levelOf(level), message: msg, fields }
@@ -45,13 +51,18 @@ export function matches(line: LogLine, lowest: Level, search: string): boolean {
   if (line.level && LEVELS.indexOf(line.level) < LEVELS.indexOf(lowest)) return false
   const shown = [line.time, line.message, ...line.fields.map((field) => field.join('='))]
   const haystack = [line.text, ...shown].join('\n').toLowerCase()
-  return search.toLowerCase().split(/\s+/).every((word) => haystack.includes(word))
+  return search
+    .toLowerCase()
+    .split(/\s+/)
+    .every((word) => haystack.includes(word))
 }
 
 function parseObject(text: string): Record<string, unknown> | undefined {
   if (!text.startsWith('{')) return undefined
   // JSON.parse would round 64-bit member and lease IDs, so they are quoted first. Strings are matched to skip them.
-  const exact = text.replace(/"(?:[^"\\]|\\.)*"?|-?\d[\d.eE+-]*/g, (token) => (/^-?\d{16,}$/.test(token) ? `"${token}"` : token))
+  const exact = text.replace(/"(?:[^"\\]|\\.)*"?|-?\d[\d.eE+-]*/g, (token) =>
+    /^-?\d{16,}$/.test(token) ? `"${token}"` : token,
+  )
   try {
     return JSON.parse(exact) as Record<string, unknown>
   } catch {
@@ -65,7 +76,9 @@ function levelOf(name: unknown): Level | undefined {
 
 /** zap writes ISO 8601, or seconds since 1970. */
 function timeOf(ts: unknown): string | undefined {
-  const date = new Date(typeof ts === 'number' ? ts * 1000 : typeof ts === 'string' ? ts.replace(/([+-]\d\d)(\d\d)$/, '$1:$2') : NaN)
+  const date = new Date(
+    typeof ts === 'number' ? ts * 1000 : typeof ts === 'string' ? ts.replace(/([+-]\d\d)(\d\d)$/, '$1:$2') : NaN,
+  )
   const local = new Date(date.getTime() - date.getTimezoneOffset() * 60_000)
   return Number.isNaN(local.getTime()) ? undefined : local.toISOString().slice(0, -1).replace('T', ' ')
 }

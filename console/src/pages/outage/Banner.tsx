@@ -7,7 +7,7 @@ import { useT } from '../../i18n'
 import { Button } from '../../ui/td'
 import { Trouble } from '../Trouble'
 import { FixDialog } from './dialogs'
-import { fixFor, type Change } from './fix'
+import { type Change, fixFor } from './fix'
 
 const VIEWS = {
   overview: '/instances/$id',
@@ -28,7 +28,12 @@ export function Banner({ summary }: { summary: EtcdHealthSummary }) {
   return (
     <Trouble summary={summary}>
       {fix?.kind === 'view' && (
-        <Link to={VIEWS[fix.view]} params={{ id: summary.InstanceId }} activeOptions={{ exact: true, includeSearch: false }} className="button-link">
+        <Link
+          to={VIEWS[fix.view]}
+          params={{ id: summary.InstanceId }}
+          activeOptions={{ exact: true, includeSearch: false }}
+          className="button-link"
+        >
           {t(`fix.view.${fix.view}`)}
         </Link>
       )}
@@ -44,7 +49,11 @@ function ChangeButton({ change }: { change: Change }) {
   const isDestructive = DESTRUCTIVE.includes(change.kind)
   return (
     <>
-      <Button theme={isDestructive ? 'danger' : 'primary'} variant={isDestructive ? 'outline' : 'base'} onClick={() => setAsking(true)}>
+      <Button
+        theme={isDestructive ? 'danger' : 'primary'}
+        variant={isDestructive ? 'outline' : 'base'}
+        onClick={() => setAsking(true)}
+      >
         {t(`fix.action.${change.kind}`)}
       </Button>
       {asking && <FixDialog change={change} onClose={() => setAsking(false)} />}

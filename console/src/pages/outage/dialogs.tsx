@@ -16,7 +16,7 @@ import { DeleteInstance } from '../DeleteInstance'
 import { useShownInstance } from '../instance/context'
 import { Recover } from '../instance/Recover'
 import { bytes, useBackups } from '../snapshots/backups'
-import { restorable, type Change } from './fix'
+import { type Change, restorable } from './fix'
 
 interface Props {
   onClose: () => void
@@ -45,7 +45,9 @@ export function FixDialog({ change, onClose }: Props & { change: Change }) {
       return <DiskSize onClose={onClose} />
     case 'unprotect':
     case 'delete':
-      return <DeleteInstance instance={instance} onClose={onClose} onDeleted={() => void navigate({ to: '/instances' })} />
+      return (
+        <DeleteInstance instance={instance} onClose={onClose} onDeleted={() => void navigate({ to: '/instances' })} />
+      )
   }
 }
 
@@ -85,9 +87,17 @@ function Password({ onClose }: Props) {
   const [password, setPassword] = useState('')
   const form = useForm('ModifyEtcdAttribute', { InstanceId: useShownInstance().InstanceId, Password: password })
   return (
-    <FormDialog title={t('fix.action.password')} form={form} submit={t('form.apply')} disabled={!password} onClose={onClose}>
+    <FormDialog
+      title={t('fix.action.password')}
+      form={form}
+      submit={t('form.apply')}
+      disabled={!password}
+      onClose={onClose}
+    >
       <Field label={t('fix.password')} hint={t('fix.hint.password')} problem={form.problem('Password')} required>
-        {(control) => <Input {...control} type="password" autoComplete="off" value={password} onChange={setPassword} autoFocus />}
+        {(control) => (
+          <Input {...control} type="password" autoComplete="off" value={password} onChange={setPassword} autoFocus />
+        )}
       </Field>
     </FormDialog>
   )
@@ -100,7 +110,13 @@ function DiskSize({ onClose }: Props) {
   const [size, setSize] = useState('')
   const form = useForm('ModifyEtcdSettings', { InstanceId: id, DiskSize: numberOf(size) })
   return (
-    <FormDialog title={t('fix.action.disk')} form={form} submit={t('form.apply')} disabled={!size.trim()} onClose={onClose}>
+    <FormDialog
+      title={t('fix.action.disk')}
+      form={form}
+      submit={t('form.apply')}
+      disabled={!size.trim()}
+      onClose={onClose}
+    >
       {current && <p>{t('fix.diskNow', { size: current.DiskSize, quota: bytes(current.QuotaBytes) })}</p>}
       <Field label={t('form.diskSize')} hint={t('fix.hint.disk')} problem={form.problem('DiskSize')} required>
         {(control) => <Input {...control} value={size} onChange={setSize} inputMode="numeric" autoFocus />}
@@ -119,7 +135,8 @@ function Restore({ suggested, skipBackup, onClose }: Props & { suggested: string
     label: RequestedAt ? `${new Date(RequestedAt).toLocaleString(t.language)} · ${Name}` : Name,
   }))
   // The suggested snapshot may be older than the page of snapshots that is loaded.
-  if (suggested && !choices.some(({ value }) => value === suggested)) choices.push({ value: suggested, label: suggested })
+  if (suggested && !choices.some(({ value }) => value === suggested))
+    choices.push({ value: suggested, label: suggested })
   const [snapshot = suggested ?? choices[0]?.value, setSnapshot] = useState<string>()
   return (
     <Confirm
@@ -129,7 +146,9 @@ function Restore({ suggested, skipBackup, onClose }: Props & { suggested: string
       danger
       disabled={!snapshot}
       onClose={onClose}
-      onConfirm={() => change('RestoreEtcdSnapshot', { InstanceId: id, SnapshotName: snapshot, SkipBackup: skipBackup })}
+      onConfirm={() =>
+        change('RestoreEtcdSnapshot', { InstanceId: id, SnapshotName: snapshot, SkipBackup: skipBackup })
+      }
     >
       <Alert theme="warning" message={t('fix.hint.restore')} />
       {skipBackup && <Alert theme="warning" message={t('fix.skipBackup')} />}

@@ -27,7 +27,11 @@ const FIXES: [RegExp, (match: RegExpExecArray) => Fix][] = [
   [/^cetcd cancel (\S+)$/, ([, task = '']) => ({ kind: 'cancel', task })],
   [
     /^cetcd snapshot restore \S+ (\S+) --replace( --skip-backup)?$/,
-    ([, name, skip]) => ({ kind: 'restore', snapshot: name === '--latest' ? undefined : name, skipBackup: skip !== undefined }),
+    ([, name, skip]) => ({
+      kind: 'restore',
+      snapshot: name === '--latest' ? undefined : name,
+      skipBackup: skip !== undefined,
+    }),
   ],
   [/^cetcd status \S+$/, view('overview')],
   // Suggested when the public address is down.
@@ -55,5 +59,7 @@ export function fixFor(command: string): Fix | undefined {
  */
 export function restorable(snapshots: Snapshot[]): Snapshot[] {
   const rank = ({ Origin }: Snapshot) => Number(Origin === 'before_restore')
-  return snapshots.filter(({ State, ProofState }) => State === 'done' && ProofState !== 'failed').sort((a, b) => rank(a) - rank(b))
+  return snapshots
+    .filter(({ State, ProofState }) => State === 'done' && ProofState !== 'failed')
+    .sort((a, b) => rank(a) - rank(b))
 }
