@@ -2,6 +2,7 @@
 
 import csv
 import io
+from datetime import UTC, datetime, timedelta
 
 import pytest
 from support.clients import Sdk
@@ -51,3 +52,33 @@ def test_clients_are_let_in_again_once_an_instance_whose_lease_has_ended_is_rene
 
     rows = list(csv.DictReader(io.StringIO(cetcd(server, "usage", "--csv"))))
     assert all(row["InstanceId"] == instance and row["InstanceName"] == etcd["Name"] for row in rows), rows
+
+
+def test_billing_changes_keep_the_paid_time(strict_server, version, tmp_path):
+    server, api = strict_server, Sdk(strict_server)
+    manual, automatic = "NOTIFY_AND_MANUAL_RENEW", "NOTIFY_AND_AUTO_RENEW"
+    instance, _, _ = made(server, version, tmp_path, 1, ChargeType="PREPAID", ChargePrepaid={"Period": 12, "RenewFlag": manual})
+
+    def expiry():
+        return api.extension("DescribeEtcdCharge", {"InstanceId": instance})["ExpiresAt"]
+
+    def modify(**params):
+        api.call("ModifyEtcdConfiguration", {"InstanceId": instance, **params})
+        return expiry()
+
+    paid = expiry()
+    assert modify(PrepaidConfig={"Period": 1, "RenewFlag": automatic}) == paid
+    assert modify(ChargeType="POSTPAID_BY_HOUR") is None
+    assert modify(ChargeType="PREPAID", PrepaidConfig={"Period": 1, "RenewFlag": automatic}) > paid
+
+    def as_stored_by_an_earlier_release(record):
+        """Monthly, renewed automatically once, and without `paid_until`."""
+        record["created_at"] = f"{datetime.now(UTC) - timedelta(days=34):%Y-%m-%dT%H:%M:%SZ}"
+        del record["spec"]["charge"]["paid_until"]
+
+    assert server.stop() == 0
+    edit(server, f"/instances/{instance}", as_stored_by_an_earlier_release)
+    server.start()
+    paid = expiry()
+    assert datetime.fromisoformat(paid) > datetime.now(UTC) + timedelta(days=20)
+    assert modify(PrepaidConfig={"Period": 1, "RenewFlag": manual}) == paid

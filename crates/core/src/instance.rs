@@ -236,7 +236,8 @@ pub struct Charge {
     pub period: Option<i64>,
     /// How a prepaid period is renewed.
     pub renew_flag: Option<String>,
-    /// Until when a prepaid instance is paid for; absent where an earlier release made it: for its first period.
+    /// The end of the paid time, not counting later automatic renewals. `None` means one period after the creation.
+    /// An instance that switched to hourly billing keeps it for a switch back.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paid_until: Option<Timestamp>,
 }

@@ -50,6 +50,24 @@ impl Charge {
         let ends = self.lease(created_at, now).map_or(now, |lease| lease.ends.max(now));
         Self { paid_until: after(ends, months).or(self.paid_until), ..self.clone() }
     }
+
+    /// Applies the billing mode, period and renewal mode of `wanted`, and keeps the time that is already paid for.
+    ///
+    /// A new period applies from the next renewal. A switch to prepaid billing buys one period.
+    #[must_use]
+    pub fn changed_to(&self, wanted: &Self, created_at: Timestamp, now: Timestamp) -> Self {
+        if (&self.kind, self.period, &self.renew_flag) == (&wanted.kind, wanted.period, &wanted.renew_flag) {
+            return self.clone();
+        }
+        // The expiry is derived from the old period and renewal mode, so it must be stored before they change.
+        let expiry = self.lease(created_at, now).map(|lease| lease.ends);
+        let remaining = expiry.or(self.paid_until).filter(|until| *until > now);
+        let paid_until = match wanted.period {
+            Some(period) => expiry.or_else(|| after(remaining.unwrap_or(now), period)),
+            None => remaining,
+        };
+        Self { paid_until, ..wanted.clone() }
+    }
 }
 
 /// So many months later, by the calendar of UTC; `None` past the end of time.
@@ -98,5 +116,45 @@ mod tests {
         let until = |now: &str| charge.renewed(2, at(MADE), at(now)).paid_until.unwrap();
         assert_eq!(until("2026-02-01T00:00:00Z"), at("2026-04-28T12:00:00Z"));
         assert_eq!(until("2026-06-15T00:00:00Z"), at("2026-08-15T00:00:00Z"));
+    }
+
+    #[test]
+    fn changing_period_or_renewal_mode_keeps_the_expiry() {
+        let charges: Vec<Charge> = [RENEWS, UNANNOUNCED, "NOTIFY_AND_MANUAL_RENEW"]
+            .into_iter()
+            .flat_map(|flag| [1, 12].map(|months| Charge { period: Some(months), ..prepaid(flag) }))
+            .collect();
+        let expiry = |charge: &Charge, now| charge.lease(at(MADE), now).unwrap().ends;
+        for now in ["2026-02-01T00:00:00Z", "2026-03-03T00:00:00Z", "2028-06-01T00:00:00Z"].map(at) {
+            // Earlier releases stored no `paid_until` before the first renewal.
+            for paid_until in [None, Some(at("2026-05-31T12:00:00Z"))] {
+                for (before, wanted) in charges.iter().flat_map(|one| charges.iter().map(move |other| (one, other))) {
+                    let before = Charge { paid_until, ..before.clone() };
+                    let changed = before.changed_to(wanted, at(MADE), now);
+                    assert_eq!((changed.period, &changed.renew_flag), (wanted.period, &wanted.renew_flag));
+                    if expiry(&before, now) <= now && wanted.renew_flag.as_deref() == Some(RENEWS) {
+                        assert!(expiry(&changed, now) > now, "automatic renewal renews an expired instance");
+                    } else {
+                        assert_eq!(expiry(&changed, now), expiry(&before, now), "{before:?} to {wanted:?} at {now}");
+                    }
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn paid_time_survives_a_switch_to_hourly_billing_and_back() {
+        let monthly = prepaid(UNANNOUNCED);
+        let hourly = monthly.changed_to(&Charge::default(), at(MADE), at(MADE));
+        assert_eq!(hourly.lease(at(MADE), at(MADE)), None);
+        let back = |now: &str| hourly.changed_to(&monthly, at(MADE), at(now)).paid_until.unwrap();
+        assert_eq!(back("2026-02-01T00:00:00Z"), at("2026-03-28T12:00:00Z"));
+        assert_eq!(back("2026-06-15T00:00:00Z"), at("2026-07-15T00:00:00Z"));
+    }
+
+    #[test]
+    fn repeating_the_current_settings_changes_nothing() {
+        let charge = prepaid(RENEWS);
+        assert_eq!(charge.changed_to(&charge, at(MADE), at("2026-06-15T00:00:00Z")), charge);
     }
 }

@@ -72,7 +72,8 @@ action! {
             "ChargeType" charge_type: Option<ChargeType> => example("PREPAID");
             /// CPU and memory per member, and the number of members.
             "InstanceConfig" instance_config: Option<InstanceConfig>;
-            /// Prepaid billing settings. CreateEtcdInstance calls this parameter ChargePrepaid.
+            /// Prepaid billing settings. CreateEtcdInstance calls this parameter ChargePrepaid. Time that is already
+            /// paid for is kept, and a new period applies from the next renewal.
             "PrepaidConfig" prepaid_config: Option<ChargePrepaidConfig>;
         }
         response: ModifyEtcdConfigurationResponse {}

@@ -7,7 +7,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
-    instance::{Charge, Resources},
+    instance::Resources,
     lease,
     prometheus::wanted_by,
     reason::Fact,
@@ -75,13 +75,7 @@ impl Handler<ModifyEtcdConfiguration> for Service {
                     spec.cluster.size = size;
                 }
                 if let Some(charge) = &charge {
-                    // What is paid for already is not lost to other settings of the period.
-                    let paid_until = match charge.period {
-                        Some(_) if spec.meta.charge.kind == lease::PREPAID => spec.meta.charge.paid_until,
-                        Some(period) => lease::after(context.now, period),
-                        None => None,
-                    };
-                    spec.meta.charge = Charge { paid_until, ..Charge::clone(charge) };
+                    spec.meta.charge = spec.meta.charge.changed_to(charge, instance.created_at, context.now);
                 }
                 if let Some(monitor) = &monitor {
                     spec.cluster.monitor.clone_from(monitor);
