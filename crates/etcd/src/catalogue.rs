@@ -109,9 +109,18 @@ mod tests {
 
     #[test]
     fn every_line_of_the_sums_is_read_once() {
-        let lines = RELEASE_SUMS.lines().count();
+        let lines = RELEASE_SUMS.lines().filter(|line| !line.is_empty() && !line.starts_with('#')).count();
         let read = read_sums(RELEASE_SUMS, "linux", "amd64").len() + read_sums(RELEASE_SUMS, "linux", "arm64").len();
         assert_eq!(read, lines);
+    }
+
+    #[test]
+    fn every_minor_version_from_3_4_can_be_downloaded() {
+        for arch in ["amd64", "arm64"] {
+            let mut minors: Vec<u16> = read_sums(RELEASE_SUMS, "linux", arch).keys().map(|v| v.minor).collect();
+            minors.dedup();
+            assert_eq!(minors, [4, 5, 6, 7], "{arch}");
+        }
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use cetcd_api::{Code, Error, Product};
 
 const DOMAIN: &str = ".tencentcloudapi.com";
-/// Regions for finance end so. They have hosts of their own, which serve no other region.
+/// The suffix of finance regions, which are isolated from all other regions.
 const FINANCE: &str = "-fsi";
 
 /// A host under the cloud's domain.
@@ -39,10 +39,10 @@ impl<'a> CloudHost<'a> {
         ))
     }
 
-    /// Refuses a region for finance at another host, and another region at a host for finance.
+    /// Refuses a finance region at an ordinary host, and an ordinary region at a finance host. The reference only
+    /// recommends that a finance host matches the region.
     pub(crate) fn check_region(self, region: &str) -> Result<(), Error> {
-        let is_finance = self.place.ends_with(FINANCE) || region.ends_with(FINANCE);
-        if is_finance && !region.is_empty() && self.place != region {
+        if !region.is_empty() && self.place.ends_with(FINANCE) != region.ends_with(FINANCE) {
             return Err(Error::unsupported_region());
         }
         Ok(())
@@ -77,12 +77,12 @@ mod tests {
     }
 
     #[test]
-    fn regions_for_finance_and_their_hosts_go_together() {
+    fn finance_hosts_serve_all_finance_regions_and_no_others() {
         let finance = at("cetcd.ap-shanghai-fsi.tencentcloudapi.com");
         finance.check_region("ap-shanghai-fsi").unwrap();
         finance.check_region("").unwrap();
         finance.check_region("ap-shanghai").unwrap_err();
-        finance.check_region("ap-shenzhen-fsi").unwrap_err();
+        finance.check_region("ap-shenzhen-fsi").unwrap();
         at("cetcd.tencentcloudapi.com").check_region("ap-shanghai-fsi").unwrap_err();
         at("cetcd.ap-guangzhou.tencentcloudapi.com").check_region("ap-shanghai").unwrap();
     }

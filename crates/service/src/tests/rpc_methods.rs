@@ -25,18 +25,21 @@ async fn names(bench: &Bench, request: DescribeRPCMethodListRequest) -> Vec<Stri
 
 #[tokio::test]
 async fn methods_are_those_of_that_very_member_in_order() {
-    let (bench, id) = with_methods(&["Range", "MEMBER", "Alarm", "Range"]).await;
-    assert_eq!(names(&bench, request(&id, &id.member_name(1))).await, ["Alarm", "Of1", "Range"]);
-    assert_eq!(names(&bench, request(&id, &id.member_name(2))).await, ["Alarm", "Of2", "Range"]);
+    let (bench, id) = with_methods(&["Range", "MEMBER", "Alarm", "Range", "Lock"]).await;
+    for (ordinal, own) in [(1, "Of1"), (2, "Of2")] {
+        let expected = ["Alarm", "Campaign", "Leader", "Lock", "Observe", own, "Proclaim", "Range", "Resign", "Unlock"];
+        assert_eq!(names(&bench, request(&id, &id.member_name(ordinal))).await, expected);
+    }
 }
 
 #[tokio::test]
 async fn methods_come_in_pages() {
-    let many: Vec<String> = (0..130).map(|number| format!("M{number:03}")).collect();
-    let methods: Vec<&str> = many.iter().map(String::as_str).collect();
+    let many: Vec<String> = (0..130).map(|number| format!("A{number:03}")).collect();
+    let mut methods: Vec<&str> = many.iter().map(String::as_str).collect();
     let (bench, id) = with_methods(&methods).await;
+    methods.extend(["Campaign", "Leader", "Lock", "Observe", "Proclaim", "Resign", "Unlock"]);
     for (offset, limit, expected) in
-        [(None, None, 0..100), (Some(0), Some(0), 0..100), (Some(125), Some(100), 125..130), (Some(200), None, 0..0)]
+        [(None, None, 0..100), (Some(0), Some(0), 0..100), (Some(125), Some(100), 125..137), (Some(200), None, 0..0)]
     {
         let request = DescribeRPCMethodListRequest { offset, limit, ..request(&id, &id.member_name(0)) };
         assert_eq!(names(&bench, request).await, methods[expected]);

@@ -1,4 +1,4 @@
-//! DescribeRPCMethodList: the gRPC methods that one member serves, by its own metrics.
+//! DescribeRPCMethodList: the gRPC methods that one member serves.
 
 use std::collections::BTreeSet;
 
@@ -12,6 +12,10 @@ use crate::{Context, Handler, Service, handlers::lookup};
 
 /// The length of a page where the request names none, and the longest.
 const PAGE: usize = 100;
+
+/// The methods of `v3lockpb.Lock` and `v3electionpb.Election`. Every supported etcd serves them, but registers them after
+/// it initializes its gRPC metrics, so they have no counter before their first call.
+const LOCK_AND_ELECTION: [&str; 7] = ["Lock", "Unlock", "Campaign", "Proclaim", "Leader", "Observe", "Resign"];
 
 impl Handler<DescribeRPCMethodList> for Service {
     /// In alphabetical order, each once: services share some names.
@@ -35,7 +39,8 @@ impl Handler<DescribeRPCMethodList> for Service {
                 format!("成员 `{pod}` 当前没有响应，请在其状态为 Running 时重试。"),
             )
         })?;
-        let methods = methods(&text);
+        let mut methods = methods(&text);
+        methods.extend(LOCK_AND_ELECTION);
         let page = lookup::page(methods, request.offset, request.limit, PAGE, PAGE);
         Ok(DescribeRPCMethodListResponse {
             method_list: page.map(|name| RPCMethod { name: name.to_owned() }).collect(),
@@ -53,7 +58,7 @@ fn not_a_member(pod: &str, id: &str) -> Error {
     )
 }
 
-/// The values of `grpc_method` in the counters of calls, which etcd has for every method from its start.
+/// Returns the values of `grpc_method` in the call counters.
 fn methods(metrics: &str) -> BTreeSet<&str> {
     metrics
         .lines()

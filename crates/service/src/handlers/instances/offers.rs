@@ -11,8 +11,9 @@ use cetcd_api::{
     structures::{EtcdSubnet, RegionInstance, VersionInstance},
 };
 use cetcd_core::EtcdVersion;
+use serde_json::json;
 
-use crate::{Context, Handler, Service};
+use crate::{Context, Handler, KeyAccess, Service};
 
 /// The cloud's public regions: code, number, short code, name.
 pub(crate) const KNOWN_REGIONS: &[(&str, i64, &str, &str)] = &[
@@ -42,19 +43,37 @@ impl Handler<DescribeEtcdRegions> for Service {
         _context: &Context,
         _request: DescribeEtcdRegionsRequest,
     ) -> Result<DescribeEtcdRegionsResponse, Error> {
-        Ok(DescribeEtcdRegionsResponse { regions: Some(self.regions.iter().map(|name| shown(name)).collect()) })
+        let gates = self.feature_gates();
+        Ok(DescribeEtcdRegionsResponse { regions: Some(self.regions.iter().map(|name| shown(name, &gates)).collect()) })
+    }
+}
+
+impl Service {
+    /// Returns a JSON object of the features that depend on the server's settings. They are the same in every region.
+    fn feature_gates(&self) -> String {
+        let has_kubernetes = !self.images.is_empty();
+        json!({
+            "Grafana": self.prometheus.can_run && self.prometheus.grafana,
+            "Kubernetes": has_kubernetes,
+            "Prometheus": self.prometheus.can_run,
+            // On Kubernetes, a load balancer provides the address.
+            "PublicAddress": self.limits.public_ports > 0 || has_kubernetes,
+            "ReadKeys": self.key_access >= KeyAccess::Read,
+            "Silences": self.alertmanager.is_some(),
+            "WriteKeys": self.key_access >= KeyAccess::Write,
+        })
+        .to_string()
     }
 }
 
 /// A region of the operator's own has neither number nor short code.
-fn shown(name: &str) -> RegionInstance {
+fn shown(name: &str, feature_gates: &str) -> RegionInstance {
     let known = KNOWN_REGIONS.iter().find(|known| known.0 == name);
     RegionInstance {
         region_name: Some(name.to_owned()),
         region_id: known.map(|known| known.1),
         status: Some("ALL".to_owned()),
-        // JSON, as the document says; no feature is switched by region here.
-        feature_gates: Some("{}".to_owned()),
+        feature_gates: Some(feature_gates.to_owned()),
         alias: known.map(|known| known.2.to_owned()),
         remark: known.map(|known| known.3.to_owned()),
     }
