@@ -1,17 +1,20 @@
 """A real Prometheus through the API: made with an instance, asked, killed, moved, deleted; its rules and dashboards."""
 
 import json
+import re
+import shutil
 import ssl
 import subprocess
 import threading
 import time
 from contextlib import contextmanager
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 
 import pytest
 from support.changes import until_idle
 from support.clients import Sdk
-from support.command import cetcd
+from support.command import cetcd, output_of
 from support.figures import recovered
 from support.files import below
 from support.life import SUBNETS, creation, described as instance_described, follow_creation, nothing_left, refused, wait_until_gone
@@ -194,10 +197,12 @@ def test_who_watches_is_chosen_by_the_command_line(watching_server, version, tmp
     server, api = watching_server, Sdk(watching_server)
     instance = api.call("CreateEtcdInstance", creation(version, 1))["InstanceId"]
     follow_creation(api, instance)
-    cetcd(server, "prometheus", "attach", instance, "--new", SUBNETS[0], "--retention", "3", CETCD_GRAFANA_PASSWORD="correct horse")
+    said = output_of(server, "prometheus", "attach", instance, "--new", SUBNETS[0], "--retention", "3", CETCD_GRAFANA_PASSWORD="correct horse")
+    assert "runs no Grafana" in said
     listed, = cetcd(server, "prometheus", "list", "--output", "json")
     prometheus = listed["PrometheusId"]
     found = cetcd(server, "prometheus", "get", prometheus, "--output", "json")
+    assert found["GrafanaUrl"] is None and "`grafana.binary`" in found["GrafanaReason"]
     assert fetch(f"{found['Url']}/-/ready", (found["User"], found["Password"]))[0] == 200
     assert instance in cetcd(server, "prometheus", "get", prometheus)
     assert "still monitors" in cetcd(server, "prometheus", "delete", prometheus, code=3)
@@ -206,6 +211,23 @@ def test_who_watches_is_chosen_by_the_command_line(watching_server, version, tmp
     cetcd(server, "prometheus", "get", prometheus, code=4)
     cetcd(server, "prometheus", "dashboards", "--write", str(tmp_path / "here"))
     assert {path.name for path in (tmp_path / "here").iterdir()} == {"cetcd.yml", "etcd.yml", "fleet.json", "instance.json", "service.json"}
+
+
+def test_grafana_password_is_passed_in_a_private_file(version):
+    settings, password = made_with(), "pa$s${HOME}"
+    settings["MonitorSettings"]["PrometheusCreationParam"]["GrafanaPassword"] = password
+    server = Server({"CETCD_PROMETHEUS_BINARY": f"{programs()}/prometheus", "CETCD_GRAFANA_BINARY": shutil.which("true")})
+    try:
+        api = Sdk(server.start())
+        follow_creation(api, api.call("CreateEtcdInstance", creation(version, 1, AdvancedSettings=settings))["InstanceId"])
+        ini = until("grafana.ini is written", lambda: next(server.data_dir.glob("services/*/grafana/*/grafana.ini"), None))
+        reference = re.search(r"^admin_password = `\$__file\{(.+)\}`$", ini.read_text(), re.M)
+        assert reference, ini.read_text()
+        file = Path(reference[1])
+        assert (file.read_text(), file.stat().st_mode & 0o077) == (password, 0)
+        assert [one["GrafanaReason"] for one in api.extension("DescribeEtcdPrometheus", {})["Prometheus"]] == [""]
+    finally:
+        server.end()
 
 
 class Elsewhere(BaseHTTPRequestHandler):

@@ -658,6 +658,7 @@ export interface DescribeEtcdPrometheusAccessResponse {
   User: string
   Password: string
   GrafanaUrl?: string | null
+  GrafanaReason: string
   GrafanaUserName: string
   RequestId: string
 }

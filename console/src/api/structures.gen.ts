@@ -272,6 +272,7 @@ export interface EtcdPrometheus {
   Reason: string
   Url?: string | null
   GrafanaUrl?: string | null
+  GrafanaReason: string
   SubnetId?: string | null
   DataRetention?: number | null
   External: boolean

@@ -8,7 +8,7 @@ import { Field } from '../ui/Field'
 import { Input } from '../ui/Input'
 import { Select } from '../ui/Select'
 import { Failure } from '../ui/States'
-import { NEW, NONE, type Watch } from './prometheus'
+import { lacksGrafana, NEW, NONE, type Watch } from './prometheus'
 
 /** The Prometheus instances of the region. A server that does not list them can still make one. */
 export function usePrometheus() {
@@ -27,6 +27,7 @@ interface Props {
 export function PrometheusChoice({ label, hint, watch, onChange, problem }: Props) {
   const t = useT()
   const known = usePrometheus()
+  const regions = useRead('DescribeEtcdRegions', {}, { staleTime: Infinity }).data?.Regions
   const set = (change: Partial<Watch>) => onChange({ ...watch, ...change })
   const field = (name: string) => problem(`PrometheusCreationParam.${name}`)
   return (
@@ -72,6 +73,7 @@ export function PrometheusChoice({ label, hint, watch, onChange, problem }: Prop
           </Field>
         </div>
       )}
+      {watch.by === NEW && lacksGrafana(regions?.[0]?.FeatureGates) && <p className="quiet">{t('watching.noGrafana')}</p>}
     </>
   )
 }

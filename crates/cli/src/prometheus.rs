@@ -105,16 +105,23 @@ pub fn run(global: &Global, command: &Prometheus) -> Result<()> {
                 grafana_user_name: grafana_user.clone(),
                 grafana_password: password,
             };
-            configure(
-                client,
-                id,
-                EtcdMonitorSettings { prometheus_creation_param: Some(new), ..Default::default() },
-                wait,
-            )
+            let settings = EtcdMonitorSettings { prometheus_creation_param: Some(new), ..Default::default() };
+            configure(client, id, settings, wait)?;
+            report_missing_grafana(client);
+            Ok(())
         }
         Prometheus::Detach { id, wait } => configure(client, id, existing(""), wait),
         Prometheus::Delete { id } => delete(client, id),
         Prometheus::Dashboards { .. } => Ok(()),
+    }
+}
+
+/// Tells the user if the Grafana login that they had to supply is unused.
+fn report_missing_grafana(client: &Client) {
+    // The change has succeeded, so a failed lookup must not fail the command.
+    let Ok(answer) = client.call(&DescribeEtcdPrometheusRequest::default()) else { return };
+    if let Some(one) = answer.prometheus.iter().flatten().find(|one| !one.external && !one.grafana_reason.is_empty()) {
+        inform!("{}", one.grafana_reason);
     }
 }
 
@@ -176,6 +183,7 @@ fn get(client: &Client, id: &str, format: Format) -> Result<()> {
         login.user.name,
         login.password.name,
         own.grafana_url.name,
+        own.grafana_reason.name,
         login.grafana_user_name.name,
         own.subnet_id.name,
         own.data_retention.name,

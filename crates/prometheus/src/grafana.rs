@@ -11,6 +11,14 @@ use crate::{Ours, USER, assets::DASHBOARDS, config::yaml};
 pub fn files(ours: &Ours, dir: &Path, data: &Path) -> Files {
     let path = |path: &Path| path.display().to_string();
     let mut files = Files::new();
+    // grafana.ini has no escape for `${NAME}` or `$__file{PATH}`, but Grafana does not expand the content of a file.
+    let mut from_file = |name: &str, value: &str| {
+        files.insert(name.into(), value.into());
+        // Grafana trims the file's content, so surrounding whitespace stays in the setting.
+        let before = &value[..value.len() - value.trim_start().len()];
+        let after = &value[before.len() + value.trim().len()..];
+        format!("{before}$__file{{{}}}{after}", path(&dir.join(name)))
+    };
     let settings = [
         ("paths", "data", path(data)),
         ("paths", "logs", path(&data.join("log"))),
@@ -18,8 +26,8 @@ pub fn files(ours: &Ours, dir: &Path, data: &Path) -> Files {
         ("paths", "provisioning", path(&dir.join("provisioning"))),
         ("server", "http_addr", ours.grafana.ip().to_string()),
         ("server", "http_port", ours.grafana.port().to_string()),
-        ("security", "admin_user", ours.grafana_user.clone()),
-        ("security", "admin_password", ours.grafana_password.clone()),
+        ("security", "admin_user", from_file("admin-user", &ours.grafana_user)),
+        ("security", "admin_password", from_file("admin-password", &ours.grafana_password)),
         ("analytics", "reporting_enabled", "false".to_owned()),
         ("analytics", "check_for_updates", "false".to_owned()),
         ("log", "mode", "console".to_owned()),
@@ -58,7 +66,7 @@ pub fn files(ours: &Ours, dir: &Path, data: &Path) -> Files {
             "folder": "cetcd",
             "type": "file",
             "allowUiUpdates": false,
-            "options": { "path": path(&dir.join("dashboards")) },
+            "options": { "path": literal(&path(&dir.join("dashboards"))) },
         }],
     });
     files.insert("provisioning/dashboards/cetcd.yaml".into(), yaml(&provider));
@@ -68,15 +76,12 @@ pub fn files(ours: &Ours, dir: &Path, data: &Path) -> Files {
     files
 }
 
-/// A value of an ini file that stays what it is: `#`, `;`, quotes and `%(name)s` mean something there.
+/// Quotes a value for an ini file, in which `#`, `;` and quotes are special.
 fn quoted(value: &str) -> String {
-    if value.contains('`') {
-        return format!("\"\"\"{}\"\"\"", literal(value));
-    }
-    format!("`{}`", literal(value))
+    if value.contains('`') { format!("\"\"\"{value}\"\"\"") } else { format!("`{value}`") }
 }
 
-/// Grafana replaces `$NAME` and `${NAME}` by what the environment has; two of them are one.
+/// Escapes `$` for a provisioning file. This escape does not exist in grafana.ini.
 fn literal(value: &str) -> String {
     value.replace('$', "$$")
 }
@@ -113,17 +118,28 @@ mod tests {
         assert_eq!(source["datasources"][0]["url"], "http://127.0.0.9:9090");
         assert_eq!(source["datasources"][0]["secureJsonData"]["basicAuthPassword"], "of prometheus");
         assert!(text("provisioning/dashboards/cetcd.yaml").contains("/g/config/dashboards"));
-        assert!(text("grafana.ini").contains("admin_password = `secret`\n"));
+        assert!(text("grafana.ini").contains("admin_user = `$__file{/g/config/admin-user}`\n"));
+        assert_eq!(text("admin-user"), "admin");
         assert_eq!(files.keys().filter(|name| name.starts_with("dashboards")).count(), DASHBOARDS.len());
     }
 
     #[test]
-    fn a_password_stays_what_it_is_whatever_is_in_it() {
-        for (password, line) in [("a#b;c\"d", "`a#b;c\"d`"), ("$HOME", "`$$HOME`"), ("a`b", "\"\"\"a`b\"\"\"")] {
+    fn password_reaches_grafana_unchanged() {
+        for password in ["a#b;c\"d", "pa$$word", "${HOME}", "$__file{/other}", "a`b\"\"\"", " 密码\u{3000}", "  "] {
             let files = files(&ours(password), Path::new("/g"), Path::new("/d"));
-            let ini = String::from_utf8(files[Path::new("grafana.ini")].clone()).unwrap();
-            assert!(ini.contains(&format!("admin_password = {line}\n")), "{ini}");
+            let text = |name: &str| String::from_utf8(files[Path::new(name)].clone()).unwrap();
+            // Expand the setting as `fileExpander` in Grafana's pkg/setting/expanders.go does.
+            let ini = text("grafana.ini").replace("$__file{/g/admin-password}", text("admin-password").trim());
+            assert!(ini.contains(&format!("admin_password = `{password}`\n")), "{ini}");
         }
+    }
+
+    #[test]
+    fn dollar_signs_are_escaped_only_in_provisioning_files() {
+        let files = files(&ours("secret"), Path::new("/a$b"), Path::new("/c$d"));
+        let text = |name: &str| String::from_utf8(files[Path::new(name)].clone()).unwrap();
+        assert!(text("grafana.ini").contains("data = `/c$d`\n"));
+        assert!(text("provisioning/dashboards/cetcd.yaml").contains("/a$$b/dashboards"));
     }
 
     #[test]

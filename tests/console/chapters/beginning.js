@@ -63,6 +63,7 @@ chapter('the wizard makes a cluster and shows its five steps', async ({ page }) 
   await isSound(page, 'the wizard with a new Prometheus');
   await page.getByLabel('Metrics retention (days)').fill('3');
   await page.getByLabel('Grafana password').fill('correct horse');
+  await page.getByText('This server runs no Grafana').waitFor();
   await page.getByRole('button', { name: 'Next' }).click();
   await page.getByText('tolerates 1 down').waitFor();
   await page.getByText('New, with 3-day retention').waitFor();

@@ -20,7 +20,7 @@ action! {
             "Prometheus" prometheus: Option<Vec<EtcdPrometheus>>;
         }
         example_request: r#"{"PrometheusIds":["prom-abcd1234"]}"#,
-        example_response: r#"{"Response":{"Prometheus":[{"PrometheusId":"prom-abcd1234","Status":"running","Reason":"","Url":"http://127.74.1.4:9090","GrafanaUrl":null,"SubnetId":"subnet-abcd1234","DataRetention":10,"External":false,"Watched":[{"InstanceId":"etcd-abcd1234","Members":3,"Read":3,"Reason":""}]}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Prometheus":[{"PrometheusId":"prom-abcd1234","Status":"running","Reason":"","Url":"http://127.74.1.4:9090","GrafanaUrl":"http://127.74.1.4:3000","GrafanaReason":"","SubnetId":"subnet-abcd1234","DataRetention":10,"External":false,"Watched":[{"InstanceId":"etcd-abcd1234","Members":3,"Read":3,"Reason":""}]}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -43,11 +43,13 @@ action! {
             "Password" password: String => sensitive(), example("k3v9…");
             /// URL of Grafana. Null if this Prometheus instance has no Grafana.
             "GrafanaUrl" grafana_url: Option<String> => example("http://127.74.1.4:3000");
+            /// Why there is no Grafana. Empty if the server runs one for this Prometheus instance.
+            "GrafanaReason" grafana_reason: String => example("");
             /// Grafana user name. Its password was set when the Prometheus instance was created.
             "GrafanaUserName" grafana_user_name: String => example("admin");
         }
         example_request: r#"{"PrometheusId":"prom-abcd1234"}"#,
-        example_response: r#"{"Response":{"Url":"http://127.74.1.4:9090","User":"cetcd","Password":"k3v9…","GrafanaUrl":null,"GrafanaUserName":"admin","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Url":"http://127.74.1.4:9090","User":"cetcd","Password":"k3v9…","GrafanaUrl":"http://127.74.1.4:3000","GrafanaReason":"","GrafanaUserName":"admin","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

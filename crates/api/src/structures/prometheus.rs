@@ -13,6 +13,8 @@ structure! {
         "Url" url: Option<String> => example("http://127.74.1.4:9090");
         /// URL of Grafana. Null if this Prometheus instance has no Grafana.
         "GrafanaUrl" grafana_url: Option<String> => example("http://127.74.1.4:3000");
+        /// Why there is no Grafana. Empty if the server runs one for this Prometheus instance.
+        "GrafanaReason" grafana_reason: String => example("");
         /// ID of the subnet that Prometheus runs in. Null for an external Prometheus.
         "SubnetId" subnet_id: Option<String> => example("subnet-abcd1234");
         /// Data retention in days. Null for an external Prometheus.

@@ -64,7 +64,8 @@ structure! {
         "SubnetId" subnet_id: String => length(1, 64), example("subnet-xxxx");
         /// Data retention in days, 1 to 3650.
         "DataRetention" data_retention: i64 => range(1, 3650), example("10");
-        /// Name of the Grafana user, 1 to 64 characters.
+        /// Name of the Grafana user, 1 to 64 characters. The user and password are stored but unused if the server runs
+        /// no Grafana. FeatureGates in DescribeEtcdRegions says whether it does.
         "GrafanaUserName" grafana_user_name: String => length(1, 64), example("admin");
         /// Password of the Grafana user, 1 to 128 characters.
         "GrafanaPassword" grafana_password: String => length(1, 128), sensitive(), example("admin");

@@ -30,6 +30,11 @@ use crate::{
 /// The one user of every Prometheus of ours.
 const USER: &str = "cetcd";
 
+const NO_GRAFANA: [&str; 2] = [
+    "The server runs no Grafana, so the Grafana user and password are stored but unused. To run one, install Grafana on the server and set `grafana.binary`.",
+    "服务未运行 Grafana，因此 Grafana 用户名和密码仅被保存，不会使用。如需运行，请在服务器上安装 Grafana 并设置 `grafana.binary`。",
+];
+
 /// What there is of Prometheus instances beside the records of those that the API made.
 #[derive(Debug, Clone, Default)]
 pub struct PrometheusCatalogue {
@@ -88,6 +93,7 @@ impl Handler<DescribeEtcdPrometheusAccess> for Service {
             user: USER.to_owned(),
             password: secrets.password,
             grafana_url: self.grafana_url(status.as_deref()),
+            grafana_reason: self.grafana_reason(context, false),
             grafana_user_name: record.grafana_user,
         })
     }
@@ -157,10 +163,21 @@ impl Service {
                 None => status.and_then(|status| status.address).map(|address| format!("http://{address}")),
             },
             grafana_url: record.and_then(|_| self.grafana_url(status)),
+            grafana_reason: self.grafana_reason(context, record.is_none()),
             subnet_id: record.map(|record| record.subnet_id.clone()),
             data_retention: record.map(|record| record.retention_days.into()),
             external: record.is_none(),
             watched: Some(watched.collect()),
+        }
+    }
+
+    fn grafana_reason(&self, context: &Context, is_external: bool) -> String {
+        if is_external {
+            context.language.of(["cetcd runs no Grafana for an external Prometheus.", "cetcd 不会为外部 Prometheus 运行 Grafana。"]).to_owned()
+        } else if self.prometheus.grafana {
+            String::new()
+        } else {
+            context.language.of(NO_GRAFANA).to_owned()
         }
     }
 
