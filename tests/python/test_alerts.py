@@ -81,7 +81,7 @@ def failures(server):
 def test_a_lost_quorum_is_told_and_that_it_is_back_whoever_was_away_meanwhile(hasty_server, receiver, version, tmp_path):
     server, api = hasty_server, Sdk(hasty_server)
     instance, _, _ = made(server, version, tmp_path)
-    assert receiver.bodies == [], "a creation is no reason to wake anyone"
+    assert {body["commonLabels"]["condition"] for body in receiver.bodies} <= {"VersionSupported"}, "a creation is no reason to wake anyone"
 
     frozen = freeze(server, instance, (0, 1))
     try:

@@ -11,7 +11,7 @@ from support.clients import Sdk
 from support.command import cetcd, environment_of
 from support.etcd import Client
 from support.life import creation, credentials_of, described, quiet, refused, wait_until_gone
-from support.members import health, made
+from support.members import health, made, problems
 from support.minio import ACCESS_KEY, BUCKET, PREFIX, Minio
 from support.server import BINARY, Server
 from support.storage import Storage
@@ -314,7 +314,7 @@ def test_wrong_credentials_are_reported_everywhere(service, minio):
 
     service.start(minio.settings())
     service.wait("first", State="done", ProofState="passed", StorageMsg="")
-    until("the instance is healthy", lambda: all(condition["Holds"] for condition in health(service.api, instance).values()), 90)
+    until("the instance is healthy", lambda: not problems(service.api, instance), 90)
 
 
 def test_read_only_credentials_fail_the_probe_and_still_restore(service, minio):

@@ -9,7 +9,7 @@ from support.command import cetcd
 from support.earlier import KEYS, VERSION, Earlier, snapshots
 from support.etcd import Client
 from support.life import credentials_of, described, wait_until_running
-from support.members import health, member_processes
+from support.members import health, member_processes, problems
 from support.peers import lets_in
 from support.server import VERSIONS
 from support.waiting import until
@@ -52,8 +52,7 @@ def _go_on(earlier, prometheus, before, tmp_path):
         with Client(etcd["Endpoint"], certificates[size]) as client:
             assert client.prefix("before/") == KEYS
         assert "before" in snapshots(api, instance)
-        until(f"all is well with {instance}", lambda instance=instance: all(
-            one["Holds"] == (kind != "MembersRefreshed") for kind, one in health(api, instance).items()), 60)
+        until(f"all is well with {instance}", lambda instance=instance: problems(api, instance) == {"MembersRefreshed"}, 60)
     assert before == _running(earlier), "nothing was started anew"
     reads = _watched(earlier, api, prometheus, found[3], tmp_path / "jobs")
     assert reads() == "by the port for clients"

@@ -7,7 +7,7 @@ from pathlib import Path
 from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import Sdk
 from support.etcd import Client, etcdctl
-from support.members import client_url, health, made, member_processes
+from support.members import client_url, health, made, member_processes, problems
 from support.waiting import until
 
 ELSEWHERE = "https://127.0.0.9"
@@ -47,7 +47,7 @@ def changes_urls(server, version, directory, size):
     writer.nothing_lost()
     assert {name: process.pid for name, process in member_processes(server, instance).items()} == processes
     assert data_of(server, instance) == data
-    until("nothing is wrong", lambda: all(one["Holds"] for one in health(api, instance).values()), 30, 0.2)
+    until("nothing is wrong", lambda: not problems(api, instance), 30, 0.2)
     told = api.extension("DescribeEtcdEvents", {"InstanceId": instance})["Events"]
     assert any("member update" in event.get("Reason", "") for event in told), told
 

@@ -13,7 +13,7 @@ from support.changes import SteadyWriter
 from support.clients import ApiError, Sdk
 from support.command import cetcd
 from support.etcd import Client
-from support.members import health, made, member_processes
+from support.members import health, made, member_processes, problems
 from support.server import BINARY, VERSIONS, Server, needs_own_members
 from support.waiting import until
 
@@ -174,7 +174,7 @@ def test_members_come_back_while_the_store_is_locked_and_everybody_is_told(own_s
     other.close()
     until("it is ready again", lambda: server.get("/readyz")[0] == 200, 20)
     assert metric(server, "cetcd_store_writable") == 1 and api.call("ModifyEtcdAttribute", {"InstanceId": instance, "Name": "stored"})
-    until("all is well", lambda: all(one["Holds"] for one in health(api, instance).values()), 40)
+    until("all is well", lambda: not problems(api, instance), 40)
 
     # The same service loses its store while it runs.
     with without(server, "cetcd.db"):

@@ -119,7 +119,7 @@ pub trait ClusterAdmin: ClusterReader {
     async fn remove_member(&self, through: &[Target], id: u64) -> Result<(), Error>;
 
     /// Makes `peer_url` the only one at which the cluster looks for the member. [`Error::NoSuchMember`] where it is not in
-    /// the cluster. Not for learners: before 3.6 etcd forgets that they are.
+    /// the cluster. Not for learners: etcd before 3.5.31 and 3.6.12 forgets that they are.
     async fn update_member(&self, through: &[Target], id: u64, peer_url: &str) -> Result<(), Error>;
 
     /// Hands leadership from the member at `leader` to the voter `to`, and waits until it leads.

@@ -19,6 +19,14 @@ pub struct Advisory {
     pub fixed: EtcdVersion,
     /// Where etcd's maintainers say so.
     pub source: String,
+    /// Overrides the severity that the kind implies.
+    #[serde(default)]
+    pub severity: Option<Severity>,
+    /// The CVE or GHSA ID, if the bug bypasses etcd's authentication and so affects only clusters that use it.
+    ///
+    /// This is not a kind, because earlier releases refuse a bundle with a kind that they do not know.
+    #[serde(default)]
+    pub auth_bypass: Option<String>,
 }
 
 /// What can speak against a version.
@@ -35,21 +43,32 @@ impl Advisory {
     fn covers(&self, version: &EtcdVersion) -> bool {
         (&self.from..&self.fixed).contains(&version)
     }
-}
 
-/// Whether a serious fault of the version is known.
-pub fn is_known_bad(advisories: &[Advisory], version: &EtcdVersion) -> bool {
-    advisories.iter().any(|advisory| advisory.kind == AdvisoryKind::KnownBad && advisory.covers(version))
-}
+    fn severity(&self) -> Severity {
+        self.severity.unwrap_or(match self.kind {
+            AdvisoryKind::EndOfLife => Severity::Info,
+            AdvisoryKind::KnownBad => Severity::Warning,
+        })
+    }
 
-/// What speaks against the version, and how urgent that is; empty where nothing does.
-pub fn against(advisories: &[Advisory], version: &EtcdVersion) -> (Reason, Severity) {
-    let facts = advisories.iter().filter(|advisory| advisory.covers(version)).map(|advisory| {
-        let (version, source) = (version.clone(), advisory.source.clone());
-        match advisory.kind {
-            AdvisoryKind::EndOfLife => Fact::VersionEndOfLife { version, source },
-            AdvisoryKind::KnownBad => Fact::VersionKnownBad { version, fixed: advisory.fixed.clone(), source },
+    fn fact(&self, version: &EtcdVersion) -> Fact {
+        let (version, fixed, source) = (version.clone(), self.fixed.clone(), self.source.clone());
+        match (self.kind, self.auth_bypass.clone()) {
+            (AdvisoryKind::EndOfLife, _) => Fact::VersionEndOfLife { version, source },
+            (AdvisoryKind::KnownBad, None) => Fact::VersionKnownBad { version, fixed, source },
+            (AdvisoryKind::KnownBad, Some(id)) => Fact::VersionAuthBypass { version, id, fixed, source },
         }
-    });
-    (facts.collect(), if is_known_bad(advisories, version) { Severity::Warning } else { Severity::Info })
+    }
+}
+
+/// Whether `to` has a known bug that `from` does not have. A bug that both have is no reason to withhold other fixes.
+pub fn adds_known_bug(advisories: &[Advisory], from: &EtcdVersion, to: &EtcdVersion) -> bool {
+    advisories.iter().any(|one| one.kind == AdvisoryKind::KnownBad && one.covers(to) && !one.covers(from))
+}
+
+/// Returns the known problems of a version and their highest severity. Authentication bypasses count only `with_auth`.
+pub fn against(advisories: &[Advisory], version: &EtcdVersion, with_auth: bool) -> (Reason, Severity) {
+    let applying = advisories.iter().filter(|one| one.covers(version) && (with_auth || one.auth_bypass.is_none()));
+    let severity = applying.clone().map(Advisory::severity).max().unwrap_or(Severity::Info);
+    (applying.map(|one| one.fact(version)).collect(), severity)
 }

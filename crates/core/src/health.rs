@@ -105,8 +105,9 @@ pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 3]
     let is_long = inputs.pause().is_some_and(|pause| is_over(pause.since, LONG_PAUSE, inputs.now));
     let paused = inputs.pause().map(why_paused).unwrap_or_default();
     let oldest = inputs.status.members.iter().map(|record| &record.run.version).min();
-    let (advised, grade) =
-        advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&inputs.instance.spec.cluster.version));
+    let cluster = &inputs.instance.spec.cluster;
+    let with_auth = cluster.auth.enabled == Some(true);
+    let (advised, grade) = advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&cluster.version), with_auth);
     let expiring = expiry::of_clients(&inputs.instance.id, &inputs.observed.issued, inputs.now);
     [
         (ConditionKind::Managed, paused, if is_long { Severity::Warning } else { Severity::Info }),

@@ -27,7 +27,7 @@ pub struct Identity {
     /// The member's ID in it, drawn anew at each joining.
     pub member_id: u64,
     /// It joined as a learner, and etcd has not answered yet that it was promoted. Its entry alone does not tell: before
-    /// 3.6 `member update` clears the flag of a learner that still has no vote.
+    /// 3.5.31 and 3.6.12 `member update` clears the flag of a learner that still has no vote.
     #[serde(default)]
     pub learner: bool,
 }

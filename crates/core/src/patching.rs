@@ -4,7 +4,7 @@
 use jiff::{SignedDuration, Timestamp};
 
 use crate::{
-    EtcdVersion, Instance, Status, advisory::is_known_bad, backup::Snapshot, policies::Policies, progress::phase,
+    EtcdVersion, Instance, Status, advisory::adds_known_bug, backup::Snapshot, policies::Policies, progress::phase,
     status::Phase,
 };
 
@@ -36,7 +36,7 @@ pub fn next(
     }
     let runs = status.version(spec);
     let is_patch = |to: &&EtcdVersion| (to.major, to.minor) == (runs.major, runs.minor) && to.patch > runs.patch;
-    let version = candidates.iter().filter(is_patch).filter(|to| !is_known_bad(&policies.advisories, to)).max()?;
+    let version = candidates.iter().filter(is_patch).filter(|to| !adds_known_bug(&policies.advisories, runs, to)).max()?;
     let recent = || snapshots.iter().filter(|one| !one.deleting && now.duration_since(one.taken_at()).abs() < RECENT);
     match recent().filter(|one| one.restore_test.is_some()).max_by_key(|one| one.taken_at()) {
         Some(tested) => tested.is_verified().then(|| Patch::Upgrade(version.clone())),
@@ -83,7 +83,7 @@ mod tests {
     }
 
     #[test]
-    fn it_goes_to_the_newest_patch_of_its_minor_version_against_which_nothing_is_known() {
+    fn picks_the_newest_patch_that_adds_no_known_bug() {
         let good = tested(NOW - 60, true);
         assert_eq!(decided(&[&good], |_, _, _| {}), Some(Patch::Upgrade(version(5, 30))));
         let bad = Advisory {
@@ -91,9 +91,14 @@ mod tests {
             from: version(5, 30),
             fixed: version(5, 31),
             source: String::new(),
+            severity: None,
+            auth_bypass: None,
         };
         let advised = decided(&[&good], |_, _, policies| policies.advisories = [bad.clone()].into());
         assert_eq!(advised, Some(Patch::Upgrade(version(5, 20))));
+        let shared = Advisory { from: version(5, 0), ..bad };
+        let advised = decided(&[&good], |_, _, policies| policies.advisories = [shared.clone()].into());
+        assert_eq!(advised, Some(Patch::Upgrade(version(5, 30))), "the running version has the same bug");
     }
 
     #[test]

@@ -9,12 +9,17 @@ pub enum Refusal {
     Older,
     /// It is more than one minor version ahead: members of both could not work together.
     SkipsMinor,
-    /// etcd 3.6 takes over clusters from 3.5.26 on only: older ones may carry members that were removed long ago.
-    Needs3526,
+    /// The cluster must first reach this patch release of its own minor version.
+    NeedsPatch(&'static EtcdVersion),
 }
 
-/// The least patch of 3.5 that 3.6 may follow.
-const FIRST_35_FOR_36: EtcdVersion = EtcdVersion::new(3, 5, 26);
+/// The oldest patch releases that can be upgraded to the next minor version.
+static OLDEST_UPGRADABLE: [EtcdVersion; 2] = [
+    // Older releases may carry members that were removed long ago.
+    EtcdVersion::new(3, 5, 26),
+    // https://etcd.io/docs/v3.7/upgrades/upgrade_3_7/
+    EtcdVersion::new(3, 6, 11),
+];
 
 /// Whether a cluster of `from` may be upgraded to `to`; the same version is no upgrade and fine.
 pub fn check(from: &EtcdVersion, to: &EtcdVersion) -> Result<(), Refusal> {
@@ -24,10 +29,10 @@ pub fn check(from: &EtcdVersion, to: &EtcdVersion) -> Result<(), Refusal> {
     if to.major != from.major || to.minor > from.minor + 1 {
         return Err(Refusal::SkipsMinor);
     }
-    if (from.minor, to.minor) == (5, 6) && *from < FIRST_35_FOR_36 {
-        return Err(Refusal::Needs3526);
+    match OLDEST_UPGRADABLE.iter().find(|oldest| oldest.minor == from.minor) {
+        Some(oldest) if to.minor > from.minor && from < oldest => Err(Refusal::NeedsPatch(oldest)),
+        _ => Ok(()),
     }
-    Ok(())
 }
 
 #[cfg(test)]
@@ -50,8 +55,10 @@ mod tests {
     }
 
     #[test]
-    fn the_step_to_36_needs_the_last_patches_of_35() {
-        assert_eq!(path("v3.5.16", "v3.6.16"), Err(Refusal::Needs3526));
-        assert_eq!(path("v3.5.26", "v3.6.16"), Ok(()));
+    fn upgrades_to_3_6_and_3_7_need_a_recent_patch() {
+        for (too_old, oldest, to) in [("v3.5.25", "v3.5.26", "v3.6.18"), ("v3.6.10", "v3.6.11", "v3.7.5")] {
+            assert!(matches!(path(too_old, to), Err(Refusal::NeedsPatch(needed)) if needed.to_string() == oldest));
+            assert_eq!((path(too_old, oldest), path(oldest, to)), (Ok(()), Ok(())));
+        }
     }
 }

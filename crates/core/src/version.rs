@@ -36,10 +36,10 @@ impl EtcdVersion {
         (self.major, self.minor) >= (major, minor)
     }
 
-    /// Whether `member update` makes a learner look like a voter, which it is not: mended in 3.6
+    /// Whether `member update` makes a learner look like a voter, which it is not. Fixed in 3.5.31 and 3.6.12
     /// ([etcd 21694](https://github.com/etcd-io/etcd/issues/21694)).
     pub fn clears_learners(&self) -> bool {
-        self.has_learners() && !self.at_least(3, 6)
+        matches!((self.major, self.minor, self.patch), (3, 4, _) | (3, 5, ..31) | (3, 6, ..12))
     }
 
     /// Whether a member can be added as a learner (etcd 3.4 and later).
@@ -132,6 +132,13 @@ mod tests {
         let parsed: Vec<EtcdVersion> = order.iter().map(|t| t.parse().expect(t)).collect();
         assert!(parsed.windows(2).all(|pair| pair[0] < pair[1]), "{parsed:?}");
         assert_eq!(parsed.iter().map(ToString::to_string).collect::<Vec<_>>(), order);
+    }
+
+    #[test]
+    fn learner_bug_is_fixed_in_3_5_31_and_3_6_12() {
+        let has_bug = |(minor, patch)| EtcdVersion::new(3, minor, patch).clears_learners();
+        assert_eq!([(4, 45), (5, 30), (6, 0), (6, 11)].map(has_bug), [true; 4]);
+        assert_eq!([(3, 25), (5, 31), (6, 12), (7, 0)].map(has_bug), [false; 4]);
     }
 
     #[test]

@@ -40,7 +40,7 @@ pub fn load(versions_dir: &Path) -> Vec<Advisory> {
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
-    use cetcd_core::{EtcdVersion, advisory::is_known_bad};
+    use cetcd_core::{EtcdVersion, advisory::against, condition::Severity};
 
     use super::*;
 
@@ -49,12 +49,31 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let bad = |text: &str| {
             std::fs::write(dir.path().join(FILE), text).unwrap();
-            [5, 6, 40].map(|patch| is_known_bad(&load(dir.path()), &EtcdVersion::new(3, 5, patch)))
+            [5, 6, 40].map(|patch| against(&load(dir.path()), &EtcdVersion::new(3, 5, patch), true).1 == Severity::Warning)
         };
         assert_eq!(
             bad("[[advisory]]\nkind='known-bad'\nfrom='v3.5.40'\nfixed='v3.5.41'\nsource=''"),
             [true, false, true]
         );
         assert_eq!(bad("[[advis"), [true, false, false]);
+    }
+
+    #[test]
+    fn each_bug_is_reported_until_the_release_that_fixes_it() {
+        let carried = parse(CARRIED).unwrap();
+        let reports = |name, version, with_auth| against(&carried, &version, with_auth).0.english().contains(name);
+        for (name, needs_auth, fixes) in [
+            ("etcd/pull/206", false, [(4, 38), (5, 23), (6, 5)]),
+            ("CVE-2026-33413", true, [(4, 42), (5, 28), (6, 9)]),
+            ("CVE-2026-33343", true, [(4, 42), (5, 28), (6, 9)]),
+            ("GHSA-xg4h-6gfc-h4m8", true, [(5, 33), (6, 14), (7, 1)]),
+        ] {
+            for (minor, patch) in fixes {
+                let last_affected = EtcdVersion::new(3, minor, patch - 1);
+                assert!(reports(name, last_affected.clone(), true), "{name} in {last_affected}");
+                assert_eq!(reports(name, last_affected, false), !needs_auth, "{name} without authentication");
+                assert!(!reports(name, EtcdVersion::new(3, minor, patch), true), "{name} in 3.{minor}.{patch}");
+            }
+        }
     }
 }

@@ -22,6 +22,12 @@ def health(api, instance):
     return {one["Type"]: one for one in api.extension("DescribeEtcdHealth", {"InstanceId": instance})["Conditions"]}
 
 
+def problems(api, instance):
+    """The types of the failing conditions, apart from advisories about the etcd version under test."""
+    conditions = health(api, instance)
+    return {kind for kind, one in conditions.items() if not one["Holds"] and kind != "VersionSupported"}
+
+
 def member_processes(server, instance):
     """The instance's etcd processes by member name."""
     return {process.flag("name"): process for process in server.processes("etcd") if instance in " ".join(process.argv)}

@@ -80,6 +80,9 @@ facts! {
     VersionKnownBad { version: EtcdVersion, fixed: EtcdVersion, source: String }
         "etcd {version} has a serious bug that is fixed in {fixed} ({source})"
         / "etcd {version} 存在严重缺陷，已在 {fixed} 中修复（{source}）",
+    VersionAuthBypass { version: EtcdVersion, id: String, fixed: EtcdVersion, source: String }
+        "etcd {version} lets clients bypass permission checks ({id}), which is fixed in {fixed} ({source})"
+        / "etcd {version} 存在可绕过权限检查的漏洞 {id}，已在 {fixed} 中修复（{source}）",
 
     // Members.
     OneMemberDown { members: usize } "1 of {members} members is down" / "{members} 个成员中有 1 个不可用",

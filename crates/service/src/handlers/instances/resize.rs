@@ -95,12 +95,15 @@ fn refused(refusal: Refusal, from: &EtcdVersion, to: &EtcdVersion) -> Error {
             format!("Upgrading from {from} to {to} skips a minor version. Upgrade one minor version at a time."),
             format!("实例当前版本为 {from}，升级到 {to} 会跨越次版本，请逐个次版本升级。"),
         ),
-        Refusal::Needs3526 => (
-            format!(
-                "The instance runs etcd {from}, but upgrading to {to} requires v3.5.26 or later. Upgrade to the latest 3.5 version first."
-            ),
-            format!("实例当前版本为 {from}，升级到 {to} 前请先升级到 v3.5.26 或更高的 3.5 版本。"),
-        ),
+        Refusal::NeedsPatch(oldest) => {
+            let minor = format!("{}.{}", oldest.major, oldest.minor);
+            (
+                format!(
+                    "The instance runs etcd {from}, but upgrading to {to} requires {oldest} or later. Upgrade to the latest {minor} version first."
+                ),
+                format!("实例当前版本为 {from}，升级到 {to} 前请先升级到 {oldest} 或更高的 {minor} 版本。"),
+            )
+        }
     };
     Error::new(Code::OperationDenied, en, zh)
 }
