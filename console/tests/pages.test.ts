@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest'
 import { compareVersions, upgradeTargets } from '../src/api/versions'
 import { EMPTY, stepOf, toRequest } from '../src/pages/create/request'
 import { byZone, quorum, responding } from '../src/pages/instance/quorum'
-import { NEW, toMonitorSettings, UNWATCHED } from '../src/pages/prometheus'
+import { lacksGrafana, NEW, toMonitorSettings, UNWATCHED } from '../src/pages/prometheus'
 import { matches } from '../src/pages/match'
 import { bytes, interval } from '../src/pages/snapshots/backups'
 import { ago, duration } from '../src/ui/Time'
@@ -55,6 +55,10 @@ describe("the wizard's request", () => {
     const made = { SubnetId: 's', DataRetention: 3, GrafanaUserName: 'admin', GrafanaPassword: 'x' }
     expect(asked({ by: NEW, retention: '3', password: 'x' })).toEqual({ PrometheusCreationParam: made })
     expect(asked({ by: NEW, retention: 'for ever' })!.PrometheusCreationParam!.DataRetention).toBe('for ever')
+  })
+
+  test('warns of a missing Grafana only if the feature gates say so', () => {
+    expect(['{"Grafana":false}', '{"Grafana":true}', '{}', null].map(lacksGrafana)).toEqual([true, false, false, false])
   })
 
   test('every path belongs to the step that asks for it', () => {

@@ -220,7 +220,7 @@ def test_grafana_password_is_passed_in_a_private_file(version):
     try:
         api = Sdk(server.start())
         follow_creation(api, api.call("CreateEtcdInstance", creation(version, 1, AdvancedSettings=settings))["InstanceId"])
-        ini = until("grafana.ini is written", lambda: next(server.data_dir.glob("services/*/grafana/*/grafana.ini"), None))
+        ini = until("grafana.ini is written", lambda: next(server.data_dir.glob("runtime/prometheus/prom-*/grafana/config/grafana.ini"), None))
         reference = re.search(r"^admin_password = `\$__file\{(.+)\}`$", ini.read_text(), re.M)
         assert reference, ini.read_text()
         file = Path(reference[1])

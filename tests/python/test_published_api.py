@@ -34,7 +34,7 @@ def test_finance_host_serves_both_finance_regions(server):
         # Only the signature and the Host header change. The connection still goes to the server under test.
         raw.host = "cetcd.ap-shanghai-fsi.tencentcloudapi.com"
         regions = ("ap-shanghai-fsi", "ap-shenzhen-fsi", "ap-shanghai")
-        errors = [raw.call("DescribeEtcdQuota", region=region).response.get("Error", {}).get("Code") for region in regions]
+        errors = [raw.call("DescribeEtcdQuota", region=region).code for region in regions]
     assert errors == [None, None, "UnsupportedRegion"]
 
 

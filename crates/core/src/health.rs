@@ -107,7 +107,8 @@ pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 3]
     let oldest = inputs.status.members.iter().map(|record| &record.run.version).min();
     let cluster = &inputs.instance.spec.cluster;
     let with_auth = cluster.auth.enabled == Some(true);
-    let (advised, grade) = advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&cluster.version), with_auth);
+    let (advised, grade) =
+        advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&cluster.version), with_auth);
     let expiring = expiry::of_clients(&inputs.instance.id, &inputs.observed.issued, inputs.now);
     [
         (ConditionKind::Managed, paused, if is_long { Severity::Warning } else { Severity::Info }),

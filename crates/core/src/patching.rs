@@ -36,7 +36,8 @@ pub fn next(
     }
     let runs = status.version(spec);
     let is_patch = |to: &&EtcdVersion| (to.major, to.minor) == (runs.major, runs.minor) && to.patch > runs.patch;
-    let version = candidates.iter().filter(is_patch).filter(|to| !adds_known_bug(&policies.advisories, runs, to)).max()?;
+    let version =
+        candidates.iter().filter(is_patch).filter(|to| !adds_known_bug(&policies.advisories, runs, to)).max()?;
     let recent = || snapshots.iter().filter(|one| !one.deleting && now.duration_since(one.taken_at()).abs() < RECENT);
     match recent().filter(|one| one.restore_test.is_some()).max_by_key(|one| one.taken_at()) {
         Some(tested) => tested.is_verified().then(|| Patch::Upgrade(version.clone())),

@@ -221,7 +221,8 @@ fn versions_that_are_there_or_can_be_downloaded_are_available_newest_first() {
     assert_eq!(text(versions.installed()), ["v3.4.23", "v3.4.13.tke.2", "v3.4.9"]);
     let available = text(versions.available());
     assert!(
-        available.ends_with(&["v3.4.25", "v3.4.23", "v3.4.13.tke.2", "v3.4.9"].map(str::to_owned)),
+        available
+            .ends_with(&["v3.4.27", "v3.4.25", "v3.4.23", "v3.4.13.tke.2", "v3.4.13", "v3.4.9"].map(str::to_owned)),
         "{available:?}"
     );
 }

@@ -49,7 +49,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let bad = |text: &str| {
             std::fs::write(dir.path().join(FILE), text).unwrap();
-            [5, 6, 40].map(|patch| against(&load(dir.path()), &EtcdVersion::new(3, 5, patch), true).1 == Severity::Warning)
+            [5, 6, 40]
+                .map(|patch| against(&load(dir.path()), &EtcdVersion::new(3, 5, patch), true).1 == Severity::Warning)
         };
         assert_eq!(
             bad("[[advisory]]\nkind='known-bad'\nfrom='v3.5.40'\nfixed='v3.5.41'\nsource=''"),

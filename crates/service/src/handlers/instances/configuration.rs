@@ -5,14 +5,7 @@ use cetcd_api::{
     actions::{ModifyEtcdConfiguration, ModifyEtcdConfigurationRequest, ModifyEtcdConfigurationResponse},
     values::ChargeType,
 };
-use cetcd_core::{
-    Instance,
-    instance::Resources,
-    lease,
-    prometheus::wanted_by,
-    reason::Fact,
-    task::TaskKind,
-};
+use cetcd_core::{Instance, instance::Resources, lease, prometheus::wanted_by, reason::Fact, task::TaskKind};
 
 use super::parameters;
 use crate::{

@@ -173,7 +173,10 @@ impl Service {
 
     fn grafana_reason(&self, context: &Context, is_external: bool) -> String {
         if is_external {
-            context.language.of(["cetcd runs no Grafana for an external Prometheus.", "cetcd 不会为外部 Prometheus 运行 Grafana。"]).to_owned()
+            context
+                .language
+                .of(["cetcd runs no Grafana for an external Prometheus.", "cetcd 不会为外部 Prometheus 运行 Grafana。"])
+                .to_owned()
         } else if self.prometheus.grafana {
             String::new()
         } else {
