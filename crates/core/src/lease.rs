@@ -68,6 +68,14 @@ impl Charge {
         };
         Self { paid_until, ..wanted.clone() }
     }
+
+    /// Returns the charge of a copy that is created at `now`. A copy gets at least one period, like any new instance.
+    #[must_use]
+    pub fn for_copy(&self, now: Timestamp) -> Self {
+        let first_end = self.period.and_then(|period| after(now, period));
+        let paid_until = self.paid_until.filter(|until| first_end.is_some_and(|end| *until > end));
+        Self { paid_until, ..self.clone() }
+    }
 }
 
 /// So many months later, by the calendar of UTC; `None` past the end of time.
@@ -156,5 +164,13 @@ mod tests {
     fn repeating_the_current_settings_changes_nothing() {
         let charge = prepaid(RENEWS);
         assert_eq!(charge.changed_to(&charge, at(MADE), at("2026-06-15T00:00:00Z")), charge);
+    }
+
+    #[test]
+    fn a_restored_copy_gets_at_least_one_period() {
+        let original = Charge { paid_until: Some(at("2026-06-01T00:00:00Z")), ..prepaid(UNANNOUNCED) };
+        let expiry = |now: &str| original.for_copy(at(now)).lease(at(now), at(now)).unwrap().ends;
+        assert_eq!(expiry("2026-02-01T00:00:00Z"), at("2026-06-01T00:00:00Z"));
+        assert_eq!(expiry("2026-07-01T00:00:00Z"), at("2026-08-01T00:00:00Z"));
     }
 }

@@ -214,6 +214,7 @@ impl Service {
                 pause: None,
                 deletion_protection: false,
                 delete_backups: false,
+                charge: base.meta.charge.for_copy(there.now),
                 ..base.meta
             },
             cluster: ClusterSpec {
