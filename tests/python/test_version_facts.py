@@ -33,7 +33,8 @@ def test_advisories_report_corruption_and_with_auth_the_bypasses(server, tmp_pat
 
     assert "fixed in v3.6.5" in reason() and "CVE" not in reason()
     cetcd(server, "auth", "enable", instance, CETCD_ROOT_PASSWORD="correct-horse")
-    until("the bypasses are reported", lambda: all(name in reason() for name in ("CVE-2026-33413", "CVE-2026-33343", "GHSA-xg4h-6gfc-h4m8")))
+    bypasses = ("CVE-2026-33413", "CVE-2026-33343", "GHSA-xg4h-6gfc-h4m8")
+    until("the bypasses are reported", lambda: all(name in reason() for name in bypasses))
     cetcd(server, "wait", instance, "--for", "healthy", "--timeout", "60")
 
 
