@@ -44,9 +44,10 @@ def test_a_key_pair_counts_at_every_replica_at_once(three):
     assert ask().startswith("AuthFailure")
 
 
-def test_a_request_of_signature_v1_cannot_be_repeated_at_another_replica(three):
+@pytest.mark.parametrize(("action", "more"), [("ModifyEtcdAttribute", {"Description": "once"}), ("DescribeEtcdCredentials", {})])
+def test_a_request_of_signature_v1_cannot_be_repeated_at_another_replica(three, action, more):
     first, second = (server.raw() for server in three.servers[:2])
-    form = first.form("ModifyEtcdAttribute", {"InstanceId": three.instance, "Description": "once"})
+    form = first.form(action, {"InstanceId": three.instance, **more})
     assert not first.post_form(form).code
     again = second.send("POST", "/", form, {"Host": first.host, "Content-Type": "application/x-www-form-urlencoded"})
     assert "rejected as a replay" in again.message

@@ -137,7 +137,7 @@ impl<S: Dispatch> Gateway<S> {
                 regions: options.regions.iter().map(|region| region.as_str().into()).collect(),
                 no_region: "".into(),
                 rates: Rates::new(options.requests_per_second, options.caps),
-                replay: ReplayGuard::default(),
+                replay: options.replay_journal.as_deref().map(ReplayGuard::open).transpose()?.unwrap_or_default(),
                 options,
             }),
         })
@@ -329,16 +329,12 @@ impl<S: Dispatch> Gateway<S> {
             source_ip,
             now,
         };
-        let once = common.v1.as_ref().filter(|_| action.changes).map(|v1| Once {
-            timestamp: common.timestamp,
-            nonce: v1.nonce,
-            signature: v1.signature.clone(),
-        });
+        let once = Once::of(&common, action);
         let payload = Payload::read(parts, &body, common).await;
         if action.changes {
             Box::pin(self.change(context, action, payload, once)).await
         } else {
-            self.read(&context, action, &payload?).await
+            self.read(&context, action, &payload?, once).await
         }
     }
 
@@ -357,8 +353,10 @@ impl<S: Dispatch> Gateway<S> {
         context: &Context,
         action: &'static ActionInfo,
         payload: &Payload,
+        once: Option<Once>,
     ) -> Result<Vec<u8>, ApiError> {
-        let answering = self.inner.service.dispatch(context, action, payload.input(), || Ok(()));
+        let admit = self.inner.replay.check(once, self.inner.replica.get(), context).await;
+        let answering = self.inner.service.dispatch(context, action, payload.input(), admit);
         match std::panic::AssertUnwindSafe(answering).catch_unwind().await {
             Ok(outcome) => outcome.result,
             Err(_) => Err(self.panicked(context, action)),
@@ -380,14 +378,7 @@ impl<S: Dispatch> Gateway<S> {
             let inner = &gateway.inner;
             // Read the name first: the request may delete its own user.
             let user_name = inner.credentials.user_name(&context.account, &context.user);
-            let elsewhere = match once.as_ref().zip(inner.replica.get()) {
-                Some((once, replica)) => once.admit_among(replica, &context).await,
-                None => Ok(()),
-            };
-            let admit = || match &once {
-                Some(once) => elsewhere.and_then(|()| once.admit(&inner.replay, &context)),
-                None => Ok(()),
-            };
+            let admit = inner.replay.check(once, inner.replica.get(), &context).await;
             let outcome = match &payload {
                 Ok(payload) => {
                     let answering = inner.service.dispatch(&context, action, payload.input(), admit);

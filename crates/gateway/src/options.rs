@@ -1,5 +1,6 @@
 //! What can be set.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use cetcd_service::AuditOptions;
@@ -33,6 +34,8 @@ pub struct Options {
     pub requests_per_second: u32,
     /// What an account and an address may ask for in a second, whatever it is.
     pub caps: Caps,
+    /// The file that lets the replay guard survive a restart. With `None`, the guard is only in memory.
+    pub replay_journal: Option<PathBuf>,
     /// Actions that are refused.
     pub offline_actions: Vec<String>,
     /// How many connections are served at once. One address alone gets at most seven eighths, and one without a request under
@@ -62,6 +65,7 @@ impl Default for Options {
             metrics_networks: private_networks(),
             requests_per_second: 20,
             caps: Caps::default(),
+            replay_journal: None,
             offline_actions: Vec::new(),
             max_connections: 1024,
             header_timeout: Duration::from_secs(60),

@@ -1,20 +1,26 @@
-//! Exact repetitions of requests that change something, signed with signature v1.
+//! Rejects replays of signature v1 requests that change something or read a secret.
 //!
-//! Signature v1 carries a nonce, so a repetition can be told from a new request. Reads may repeat: clients draw the
-//! nonce from as few as 65,536 values. TC3 has no nonce, and only its five-minute window.
+//! Signature v1 carries a nonce, so a replay differs from a new request. Other reads may repeat, because some clients draw
+//! the nonce from only 65,536 values. TC3 has no nonce: two identical requests in one second have the same signature, so
+//! only the five-minute window limits them.
+
+mod journal;
 
 use std::collections::{BTreeMap, HashSet};
+use std::path::Path;
 use std::sync::{Mutex, PoisonError};
 
-use cetcd_api::{Code, Error as ApiError};
+use cetcd_api::{ActionInfo, Class, Code, Error as ApiError};
 use cetcd_service::Context;
 use cetcd_signature::MAX_SKEW_SECONDS;
 use sha2::{Digest, Sha256};
 
-use crate::Replica;
+use self::journal::Journal;
+use crate::common::Common;
+use crate::{Error, Replica};
 
-/// How many requests are remembered. Past it changing requests of signature v1 are refused, because one that cannot
-/// be remembered could be repeated.
+/// How many requests are remembered. Further ones are refused, because a request that is not remembered could be
+/// replayed.
 const CAPACITY: usize = 65_536;
 
 pub(crate) type Fingerprint = [u8; 32];
@@ -44,6 +50,29 @@ struct Seen {
     fingerprints: HashSet<Fingerprint>,
     /// By the last second at which the timestamp is accepted.
     by_expiry: BTreeMap<i64, Vec<Fingerprint>>,
+    journal: Option<Journal>,
+}
+
+impl Seen {
+    fn insert(&mut self, expiry: i64, fingerprint: Fingerprint) {
+        if self.fingerprints.insert(fingerprint) {
+            self.by_expiry.entry(expiry).or_default().push(fingerprint);
+        }
+    }
+
+    /// Saves the request that was just inserted. A failure is only logged: users need credentials when the disk is full.
+    fn save(&mut self, expiry: i64, fingerprint: Fingerprint) {
+        let Some(journal) = &mut self.journal else { return };
+        let saved = if journal.needs_rewrite(self.fingerprints.len()) {
+            let all = self.by_expiry.iter().flat_map(|(expiry, all)| all.iter().map(|one| (*expiry, *one)));
+            journal.rewrite(all)
+        } else {
+            journal.append((expiry, fingerprint))
+        };
+        if let Err(error) = saved {
+            tracing::warn!(%error, "cannot save a signature v1 request; it could be replayed after a restart");
+        }
+    }
 }
 
 /// Why a request was not let through.
@@ -56,15 +85,33 @@ pub(crate) enum Refusal {
 }
 
 impl ReplayGuard {
+    /// A guard that keeps its requests in the file at `path`, and starts with those already there.
+    pub(crate) fn open(path: &Path) -> Result<Self, Error> {
+        let (journal, saved) =
+            Journal::open(path).map_err(|source| Error::ReplayJournal { path: path.to_owned(), source })?;
+        let mut seen = Seen { journal: Some(journal), ..Seen::default() };
+        for (expiry, fingerprint) in saved {
+            seen.insert(expiry, fingerprint);
+        }
+        Ok(Self { seen: Mutex::new(seen) })
+    }
+
+    /// Returns the check that the service runs after authorization, so that denied requests cannot fill the guard.
+    pub(crate) async fn check<'a>(
+        &'a self,
+        once: Option<Once>,
+        replica: Option<&Replica>,
+        context: &'a Context,
+    ) -> impl FnOnce() -> Result<(), ApiError> + Send + use<'a> {
+        let elsewhere = match once.as_ref().zip(replica) {
+            Some((once, replica)) => Box::pin(once.admit_among(replica, context)).await,
+            None => Ok(()),
+        };
+        move || elsewhere.and_then(|()| once.map_or(Ok(()), |once| once.admit(self, context)))
+    }
+
     /// Lets a request through once. `timestamp` is the request's, already checked against `now`, in Unix seconds.
-    pub(crate) fn admit(
-        &self,
-        secret_id: &str,
-        timestamp: i64,
-        nonce: u64,
-        signature: &str,
-        now: i64,
-    ) -> Result<(), Refusal> {
+    fn admit(&self, secret_id: &str, timestamp: i64, nonce: u64, signature: &str, now: i64) -> Result<(), Refusal> {
         let fingerprint = fingerprint(secret_id, timestamp, nonce, signature);
         let mut guard = self.seen.lock().unwrap_or_else(PoisonError::into_inner);
         let seen = &mut *guard;
@@ -81,36 +128,43 @@ impl ReplayGuard {
         if seen.fingerprints.len() >= CAPACITY {
             return Err(Refusal::Full);
         }
-        seen.fingerprints.insert(fingerprint);
-        seen.by_expiry.entry(timestamp.saturating_add(MAX_SKEW_SECONDS)).or_default().push(fingerprint);
+        let expiry = timestamp.saturating_add(MAX_SKEW_SECONDS);
+        seen.insert(expiry, fingerprint);
+        seen.save(expiry, fingerprint);
         Ok(())
     }
 }
 
-/// A changing request of signature v1, which is let through once.
+/// A request that is accepted only once.
 pub(crate) struct Once {
-    pub timestamp: i64,
-    pub nonce: u64,
-    pub signature: String,
+    timestamp: i64,
+    nonce: u64,
+    signature: String,
 }
 
 impl Once {
-    /// Refuses it where another replica has seen it.
-    pub async fn admit_among(&self, replica: &Replica, context: &Context) -> Result<(), ApiError> {
+    /// Returns `None` if the request may be repeated.
+    pub fn of(common: &Common<'_>, action: &ActionInfo) -> Option<Self> {
+        let v1 = common.v1.as_ref().filter(|_| action.changes || action.class == Class::Secret)?;
+        Some(Self { timestamp: common.timestamp, nonce: v1.nonce, signature: v1.signature.clone() })
+    }
+
+    /// Refuses the request if any replica has seen it.
+    async fn admit_among(&self, replica: &Replica, context: &Context) -> Result<(), ApiError> {
         let is_first =
             replica.is_first(fingerprint(&context.secret_id, self.timestamp, self.nonce, &self.signature)).await?;
         if is_first { Ok(()) } else { Err(repeated()) }
     }
 
-    pub fn admit(&self, guard: &ReplayGuard, context: &Context) -> Result<(), ApiError> {
+    fn admit(&self, guard: &ReplayGuard, context: &Context) -> Result<(), ApiError> {
         let now = context.now.as_second();
         match guard.admit(&context.secret_id, self.timestamp, self.nonce, &self.signature, now) {
             Ok(()) => Ok(()),
             Err(Refusal::Repeated) => Err(repeated()),
             Err(Refusal::Full) => Err(ApiError::new(
                 Code::RequestLimitExceeded,
-                "Too many write requests were signed with signature v1 in the last few minutes. Sign with `TC3-HMAC-SHA256`, or try again later.",
-                "近几分钟内使用签名方法 v1 的变更请求过多，请使用 `TC3-HMAC-SHA256` 或稍后重试。",
+                "Too many changes and reads of secrets were signed with signature v1 in the last few minutes. Sign with `TC3-HMAC-SHA256`, or try again later.",
+                "近几分钟内使用签名方法 v1 的变更请求和读取机密的请求过多，请使用 `TC3-HMAC-SHA256` 或稍后重试。",
             )),
         }
     }
@@ -119,14 +173,57 @@ impl Once {
 fn repeated() -> ApiError {
     ApiError::new(
         Code::AuthFailureSignatureFailure,
-        "This write request was rejected as a replay: an earlier request had the same SecretId, Timestamp, Nonce and Signature. Sign it again with a new `Nonce`.",
-        "该变更请求被视为重放而拒绝：其 SecretId、Timestamp、Nonce 和 Signature 与之前的请求相同。请使用新的 `Nonce` 重新签名。",
+        "This request was rejected as a replay: an earlier request had the same SecretId, Timestamp, Nonce and Signature. Sign it again with a new `Nonce`.",
+        "该请求被视为重放而拒绝：其 SecretId、Timestamp、Nonce 和 Signature 与之前的请求相同。请使用新的 `Nonce` 重新签名。",
     )
 }
 
 #[cfg(test)]
 mod tests {
+    #![allow(clippy::unwrap_used)]
     use super::*;
+
+    #[test]
+    fn saved_requests_survive_a_restart_and_a_torn_write() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("journal");
+        let guard = ReplayGuard::open(&path).unwrap();
+        for nonce in 0..3 {
+            assert_eq!(guard.admit("id", 1000, nonce, "sig", 1000), Ok(()));
+        }
+        let whole = std::fs::read(&path).unwrap();
+        std::fs::write(&path, [whole.as_slice(), b"torn"].concat()).unwrap();
+        assert_eq!(ReplayGuard::open(&path).unwrap().admit("id", 1000, 3, "sig", 1000), Ok(()));
+
+        let guard = ReplayGuard::open(&path).unwrap();
+        for nonce in 0..4 {
+            assert_eq!(guard.admit("id", 1000, nonce, "sig", 1300), Err(Refusal::Repeated));
+        }
+    }
+
+    #[test]
+    fn expired_requests_leave_the_journal() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("journal");
+        let guard = ReplayGuard::open(&path).unwrap();
+        for now in 0..10_000 {
+            assert_eq!(guard.admit("id", now, 0, "sig", now), Ok(()));
+        }
+        assert!(Journal::open(&path).unwrap().1.len() < 2000);
+        assert_eq!(ReplayGuard::open(&path).unwrap().admit("id", 9699, 0, "sig", 9999), Err(Refusal::Repeated));
+    }
+
+    #[test]
+    fn a_failed_save_refuses_nothing_and_is_made_up_for() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("missing/journal");
+        let guard = ReplayGuard::open(&path).unwrap();
+        assert_eq!(guard.admit("id", 1000, 0, "sig", 1000), Ok(()));
+        assert_eq!(guard.admit("id", 1000, 0, "sig", 1000), Err(Refusal::Repeated));
+        std::fs::create_dir(folder.path().join("missing")).unwrap();
+        assert_eq!(guard.admit("id", 1000, 1, "sig", 1000), Ok(()));
+        assert_eq!(ReplayGuard::open(&path).unwrap().admit("id", 1000, 0, "sig", 1000), Err(Refusal::Repeated));
+    }
 
     #[test]
     fn an_exact_repetition_is_refused_until_its_timestamp_expires() {

@@ -3,11 +3,13 @@
 use std::time::Duration;
 
 use crate::common::{Rig, V1, V3};
+use cetcd_api::Class;
 use cetcd_gateway::Options;
 use rand::rngs::StdRng;
 use rand::{Rng, SeedableRng};
 
 const CHANGE: &str = "EnableEtcdInstanceDeletionProtection";
+const SECRET_READ: &str = "DescribeEtcdCredentials";
 const INSTANCE: &[(&str, &str)] = &[("InstanceId", "etcd-a1b2c3d4")];
 
 #[tokio::test]
@@ -24,11 +26,45 @@ async fn an_exact_repetition_of_a_v1_change_is_refused() {
 }
 
 #[tokio::test]
-async fn reads_and_v3_changes_may_be_repeated() {
+async fn every_v1_read_of_a_secret_is_accepted_once_across_a_restart() {
+    let folder = tempfile::tempdir().unwrap();
+    let start = || Rig::with(Options { replay_journal: Some(folder.path().join("journal")), ..Options::default() });
+    let reads = cetcd_api::actions().iter().filter(|action| !action.changes && action.class == Class::Secret);
+    let mut count = 0;
+    for action in reads {
+        let example: serde_json::Map<_, _> = serde_json::from_str(action.example_request).unwrap();
+        let request = example.iter().fold(V1::get(action.name, &[]), |request, (name, value)| {
+            request.set(name, &value.as_str().map_or_else(|| value.to_string(), str::to_owned))
+        });
+        let rig = start();
+        rig.send(request.build()).await.is_ok();
+        for rig in [rig, start()] {
+            let answer = rig.send(request.build()).await;
+            assert!(answer.message().contains("rejected as a replay"), "{}: {answer:?}", action.name);
+        }
+        start().send(request.set("Nonce", "1").build()).await.is_ok();
+        count += 1;
+    }
+    assert!(count >= 5, "{count}");
+}
+
+#[tokio::test]
+async fn a_rate_limited_v1_read_of_a_secret_may_be_resent() {
+    let rig = Rig::with(Options { requests_per_second: 1, ..Options::default() });
+    rig.send(V1::get(SECRET_READ, INSTANCE).build()).await.is_ok();
+    let second = V1::get(SECRET_READ, INSTANCE).set("Nonce", "2");
+    assert_eq!(rig.send(second.build()).await.code(), "RequestLimitExceeded");
+    rig.clock.advance(Duration::from_secs(1));
+    rig.send(second.build()).await.is_ok();
+}
+
+#[tokio::test]
+async fn plain_reads_and_v3_requests_may_be_repeated() {
     let rig = Rig::new();
     for _ in 0..2 {
         rig.send(V1::get("DescribeEtcdQuota", &[]).build()).await.is_ok();
         rig.send(V3::post(CHANGE, r#"{"InstanceId":"etcd-a1b2c3d4"}"#).build()).await.is_ok();
+        rig.send(V3::post(SECRET_READ, r#"{"InstanceId":"etcd-a1b2c3d4"}"#).build()).await.is_ok();
     }
 }
 

@@ -80,6 +80,7 @@ pub fn gateway_options(settings: &Settings, dir: &Path) -> cetcd_gateway::Option
         metrics_networks: settings.metrics_networks.clone(),
         requests_per_second: settings.limits.requests_per_second,
         caps: settings.limits.caps(),
+        replay_journal: Some(dir.join("replay.journal")),
         offline_actions: settings.offline_actions.clone(),
         max_connections: settings.limits.connections,
         audit: Some(AuditOptions::new(dir.join(AUDIT_FILE))),
