@@ -79,6 +79,11 @@ def test_a_job_with_a_token_of_its_provider_takes_on_a_role_and_nobody_else_does
     assert [(record["Action"], record["Outcome"]) for record in told if record["Action"] == ACTION] == [(ACTION, "OK")]
     assert made["Token"] not in json.dumps(told) and "eyJ" not in json.dumps(told)
 
+    cetcd(server, "access", "role", "write", "deployer", "--login", "ci=other")
+    assert "trust policy" in refused("AuthFailure.TokenFailure", job.listed)
+    cetcd(server, "access", "role", "write", "deployer", "--login", "ci=deploy")
+    assert job.listed() == root.listed()
+
     cetcd(server, "access", "role", "delete", "deployer")
     refused("UnauthorizedOperation.CamNoAuth", job.listed)
 

@@ -50,6 +50,7 @@ import type {
   InstanceConfig,
   RPCMethod,
   RegionInstance,
+  RemainingAccess,
   RoleInfo,
   SecretIdLastUsed,
   StrategyInfo,
@@ -367,6 +368,7 @@ export interface DeleteEtcdUserRequest {
 }
 
 export interface DeleteEtcdUserResponse {
+  Certificates: EtcdCertificate[] | null
   RequestId: string
 }
 
@@ -395,6 +397,8 @@ export interface DeleteRoleRequest {
 }
 
 export interface DeleteRoleResponse {
+  RemainingAccess: RemainingAccess[] | null
+  RemainingAccessCount: number | null
   RequestId: string
 }
 
@@ -405,6 +409,8 @@ export interface DeleteUserRequest {
 }
 
 export interface DeleteUserResponse {
+  RemainingAccess: RemainingAccess[] | null
+  RemainingAccessCount: number | null
   RequestId: string
 }
 

@@ -156,6 +156,7 @@ export interface EtcdCertificate {
   IssuedAt: string
   ExpiresAt: string
   State: string
+  IssuedBy: string | null
 }
 
 export interface EtcdCondition {
@@ -445,6 +446,15 @@ export interface RegionInstance {
   FeatureGates?: string | null
   Alias?: string | null
   Remark?: string | null
+}
+
+export interface RemainingAccess {
+  Type: string
+  Region: string
+  InstanceId: string
+  Name: string
+  Grantee: string
+  GrantedBy: string | null
 }
 
 export interface RoleInfo {

@@ -121,7 +121,16 @@ fn compact(field: &FieldInfo, in_request: bool) -> String {
 }
 
 /// Fields that cetcd adds to the responses of CAM and STS.
-const EXTENSION_RESULTS: [(&str, &str); 1] = [("GetCallerIdentity", "UserName")];
+const EXTENSION_RESULTS: [(&str, &str); 5] = [
+    ("GetCallerIdentity", "UserName"),
+    ("DeleteUser", "RemainingAccess"),
+    ("DeleteUser", "RemainingAccessCount"),
+    ("DeleteRole", "RemainingAccess"),
+    ("DeleteRole", "RemainingAccessCount"),
+];
+
+/// Structures that only those fields use.
+const EXTENSION_STRUCTURES: [&str; 1] = ["RemainingAccess"];
 
 #[test]
 fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
@@ -149,7 +158,7 @@ fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
             holds(info.name, &spec["out"], &published, false);
             assert!(ours.iter().all(|field| field.doc.contains("extension")), "{}", info.name);
         }
-        for info in structures(product) {
+        for info in structures(product).into_iter().filter(|info| !EXTENSION_STRUCTURES.contains(&info.name)) {
             holds(info.name, &spec["structures"][info.name], info.fields, info.usage == Usage::In);
         }
     }

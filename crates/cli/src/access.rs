@@ -2,6 +2,7 @@
 
 mod group;
 mod policy;
+mod remaining;
 mod role;
 mod user;
 

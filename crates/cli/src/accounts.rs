@@ -77,7 +77,13 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Fo
         Accounts::Sources { account, allowed, denied } => {
             users::set_sources(store, &account, &Sources { allowed, denied }).await?;
         }
-        Accounts::Disable { account } => users::set_account_enabled(store, &account, false).await?,
+        Accounts::Disable { account } => {
+            users::set_account_enabled(store, &account, false).await?;
+            inform!(
+                "Disabled account {account}. Its key pairs and temporary credentials no longer work. Its instances keep \
+                 running, and their client certificates, etcd passwords and snapshot shares still work."
+            );
+        }
         Accounts::Enable { account } => users::set_account_enabled(store, &account, true).await?,
     }
     Ok(())

@@ -66,7 +66,8 @@ enum Command {
     Rotate(Rotate),
     /// Issue a client certificate for an application. The private key is available only this once
     Issue(Issue),
-    /// Revoke a client certificate. All clients are disconnected and must reconnect
+    /// Revoke a client certificate. All clients are disconnected and must reconnect. Fails if the revocation has not
+    /// taken effect within five seconds
     Revoke {
         /// Name or ID of the instance
         id: String,
@@ -237,13 +238,21 @@ fn issue(client: &Client, issue: &Issue, format: Format) -> Result<()> {
 fn revoke(client: &Client, id: &str, serial: &str, format: Format) -> Result<()> {
     let answer = client.call(&RevokeEtcdCertificateRequest { instance_id: id.into(), serial_number: serial.into() })?;
     if format != Format::Table {
-        return print_data(format, answer.json());
+        print_data(format, answer.json())?;
     }
-    if answer.state != "revoked" {
+    ensure!(
+        answer.state == "revoked",
+        "the revocation is saved, but members of {id} may still accept the certificate. cetcd keeps trying. Check \
+         `cetcd status {}`, then run this command again to confirm the revocation",
+        quote(id)
+    );
+    if format != Format::Table {
+        return Ok(());
+    }
+    if answer.connections_end_by.is_none() {
         return say!(
-            "Some members of {id} still accept the certificate. Run `cetcd credentials list {}` to see when \
-             {serial} is revoked.",
-            quote(id)
+            "{serial} is revoked for new connections. This instance's endpoint cannot close existing ones, so they \
+             stay open until the members restart."
         );
     }
     say!("{serial} is revoked. Existing connections will be closed by {}.", cell!(answer.connections_end_by))?;
@@ -253,8 +262,9 @@ fn revoke(client: &Client, id: &str, serial: &str, format: Format) -> Result<()>
 
 fn list(client: &Client, id: &str, format: Format) -> Result<()> {
     let answer = client.call(&DescribeEtcdCertificatesRequest { instance_id: id.into() })?;
-    let headings = ["serial number", "user", "issued", "ends", "state"];
-    let row = |one: &Reply<EtcdCertificate>| cells!(one; serial_number, common_name, issued_at, expires_at, state);
+    let headings = ["serial number", "user", "issued", "ends", "state", "issued by"];
+    let row =
+        |one: &Reply<EtcdCertificate>| cells!(one; serial_number, common_name, issued_at, expires_at, state, issued_by);
     print_items(format, &answer, |f| f.certificates, headings, row)
 }
 

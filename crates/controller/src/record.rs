@@ -8,7 +8,7 @@ use cetcd_core::{
     condition::{self, ConditionKind},
     event::{self, Event},
     health, membership,
-    plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, restore},
+    plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
     progress, quarantine,
     reason::Reason,
     recovery,
@@ -160,6 +160,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         public.opened |= seen.is_some_and(|seen| seen.serving && seen.route.listen == public.listen);
     }
     next.revocations = observed.endpoint.revocations.unwrap_or(status.revocations);
+    next.member_revocations = member_revocations(status, observed);
     if instance.spec.cluster.auth.is_managed() && auth_is_as_wanted(instance, status, observed) {
         next.auth_settled_for = instance.generation;
     }

@@ -32,7 +32,7 @@ mod unresponsive;
 use jiff::{SignedDuration, Timestamp};
 
 pub use self::auth::auth_is_as_wanted;
-pub use self::certificates::overlap_end;
+pub use self::certificates::{member_revocations, overlap_end};
 pub use self::corrupt::{
     AGAIN_AFTER, Agreement, MOST_REPLACEMENTS, agreeing, agreement, is_the_only_one_left, may_be_replaced,
 };

@@ -83,6 +83,10 @@ pub struct Status {
     /// before were ended.
     #[serde(default)]
     pub revocations: u64,
+    /// How many revocations the members enforce, recorded only if the endpoint cannot close connections, such as a plain
+    /// Kubernetes Service.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member_revocations: Option<u64>,
     /// What is true of the instance now.
     #[serde(deserialize_with = "condition::known")]
     pub conditions: Vec<Condition>,
@@ -355,6 +359,11 @@ impl MemberRecord {
 }
 
 impl Status {
+    /// How many revocations the members enforce for new connections.
+    pub fn enforced_revocations(&self) -> u64 {
+        self.revocations.max(self.member_revocations.unwrap_or_default())
+    }
+
     /// What is recorded of a restore since it began; `None` before.
     pub fn begun(&self, restore: &Restore) -> Option<&Restoring> {
         self.restore.under_way().filter(|restoring| restoring.id == restore.id)

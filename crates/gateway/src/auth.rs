@@ -8,6 +8,7 @@ use cetcd_signature::{Error as SignatureError, Hosts, KeyCache, check_time, tc3,
 use http::HeaderMap;
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
+use jiff::Timestamp;
 use secrecy::ExposeSecret;
 
 use crate::common::{Common, header};
@@ -81,6 +82,14 @@ pub(crate) fn authenticate(
             Code::AuthFailureTokenFailure,
             "The temporary credentials have expired. Sign in again, or request new ones with GetFederationToken or AssumeRole.",
             "临时密钥已过期。请重新登录，或通过 GetFederationToken 或 AssumeRole 重新获取。",
+        ));
+    }
+    let instant = || Timestamp::from_second(now).unwrap_or(Timestamp::MAX);
+    if pair.session.as_ref().is_some_and(|session| !credentials.is_trusted(session, instant())) {
+        return Err(Error::new(
+            Code::AuthFailureTokenFailure,
+            "The temporary credentials are no longer valid, because the role's trust policy no longer allows their session. Assume the role again, or ask its owner for access.",
+            "角色的信任策略已不再允许该会话，临时密钥已失效。请重新扮演该角色，或向角色的所有者申请权限。",
         ));
     }
     if pair.session.is_none() && !common.token.is_empty() {

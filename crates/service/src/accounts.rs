@@ -7,6 +7,7 @@
 //! are checked against. Temporary key pairs ([`session`]) are no records.
 
 mod change;
+pub mod grant;
 pub mod groups;
 pub mod keys;
 pub mod last_used;
@@ -101,6 +102,9 @@ pub trait Credentials: Send + Sync + 'static {
     /// What the user whose key it is may do at this moment, in a request from `source`.
     fn rights(&self, pair: &KeyPair, source: IpAddr) -> Rights;
 
+    /// Whether the role of `session` still trusts whoever assumed it. True for a session without a role.
+    fn is_trusted(&self, session: &Session, now: Timestamp) -> bool;
+
     /// Takes note that a request was signed with it.
     fn used(&self, _pair: &KeyPair, _now: Timestamp) {}
 
@@ -165,6 +169,17 @@ impl Credentials for Accounts {
         }
         let record = known.roles.get(&record::role_key(&role.account, role.id));
         Rights::Policies(known.policies(&role.account, record.into_iter().flat_map(|role| &role.policies)))
+    }
+
+    fn is_trusted(&self, session: &Session, now: Timestamp) -> bool {
+        let Some(role) = &session.role else { return true };
+        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        // A deleted role has no policies, so `rights` denies everything to its sessions.
+        let Some(record) = known.roles.get(&record::role_key(&role.account, role.id)) else { return true };
+        match &role.grant {
+            Some(grant) => grant.is_allowed_by(&record.trust, now),
+            None => record.is_unchanged_during(session.expires),
+        }
     }
 
     fn used(&self, pair: &KeyPair, now: Timestamp) {

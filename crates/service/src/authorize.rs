@@ -90,7 +90,7 @@ impl Context {
     /// The same caller with the rights that it has `now`, or `None` if its key pair is no longer valid.
     pub fn renewed(&self, credentials: &dyn Credentials, now: Timestamp) -> Option<Self> {
         let session = self.access.session();
-        if session.is_some_and(|session| session.expires <= now) {
+        if session.is_some_and(|session| session.expires <= now || !credentials.is_trusted(session, now)) {
             return None;
         }
         // A role that was taken on by a login elsewhere has no key pair behind it.

@@ -1,6 +1,6 @@
 //! Certificates that the owner of an instance had issued for programs.
 
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, grantor::Grantor};
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
@@ -24,6 +24,9 @@ pub struct IssuedCertificate {
     /// Which of the instance's revocations was its; absent where it was not revoked.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub revocation: Option<u64>,
+    /// Who requested it. Absent for the `root` certificate, and in records of earlier releases.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub issued_by: Option<Grantor>,
 }
 
 /// Prefix of those of an instance, which go with its other secrets.

@@ -150,7 +150,10 @@ export const configuration = {
   'cluster.roleLost': 'Users with this role lose its permissions.',
   'cluster.roles': 'etcd roles',
   'cluster.root': 'cetcd uses root to manage the cluster. You can change the root password on the Configuration tab.',
-  'cluster.userLost': 'Clients that authenticate as this user lose access immediately.',
+  'cluster.userLost':
+    'While authentication is on, clients that authenticate as this user lose access immediately. Certificates for this user are not revoked.',
+  'cluster.certificatesRemain':
+    'Certificates for the deleted user are still valid: {serials}. They have full access while authentication is off, and identify any later user with the same name. Revoke them on the Connect tab.',
   'cluster.users': 'etcd users',
   'rotation.action': 'Rotate credentials',
   'rotation.confirm': 'Rotate the credentials of {name}?',

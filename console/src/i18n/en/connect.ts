@@ -39,6 +39,7 @@ export const connect = {
   'certificates.days': 'Validity (days)',
   'certificates.serial': 'Serial number',
   'certificates.issuedAt': 'Issued',
+  'certificates.issuedBy': 'Issued by',
   'certificates.expires': 'Expires',
   'certificates.revoke': 'Revoke',
   'certificates.revokeOf': 'Revoke certificate {name}',

@@ -19,7 +19,20 @@ export const users = {
   'users.none': 'No users yet',
   'users.noneHint':
     'The root key pair in credentials.env has full access. Create a user for each other person or program.',
-  'users.lost': "The user's key pairs stop working immediately.",
+  'users.lost':
+    "The user's key pairs stop working immediately. Certificates that the user issued or downloaded, and snapshots that the user shared, stay usable. If the user downloaded an instance's root certificate, rotate that instance's CA.",
+  'remaining.title': 'Remaining access',
+  'remaining.hint':
+    "Some client certificates or snapshot shares still work. Revoke a certificate on the instance's Connect tab, and stop a share in its snapshot list.",
+  'remaining.unknown': 'The remaining client certificates and snapshot shares could not be listed. Check each instance.',
+  'remaining.unlisted': 'Not shown because of your permissions or the length of the list: {count}',
+  'remaining.type': 'Type',
+  'remaining.certificate': 'Certificate',
+  'remaining.share': 'Snapshot share',
+  'remaining.name': 'Serial number or snapshot',
+  'remaining.grantee': 'etcd user or account',
+  'remaining.grantedBy': 'Granted by',
+  'remaining.notRecorded': 'Not recorded',
   'users.keys': 'Key pairs',
   'users.newKey': 'New key pair',
   'users.secretOnce': 'Save the secret key now. It will not be shown again.',
@@ -54,7 +67,8 @@ export const users = {
     'A role grants temporary permissions, including to users of other accounts. To create one, run cetcd access role write.',
   'roles.arn': 'Role ARN',
   'roles.trust': 'Trust policy (who can assume this role)',
-  'roles.lost': 'Temporary credentials issued for this role lose all their permissions.',
+  'roles.lost':
+    'Temporary credentials issued for this role lose all their permissions. Certificates that its sessions issued or downloaded, and snapshots that they shared, stay usable.',
   'test.hint':
     'Check whether a request would be allowed, and which policy statement decides. The request is not executed.',
   'test.user': 'User',

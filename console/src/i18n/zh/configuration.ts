@@ -142,7 +142,9 @@ export const configuration: Record<keyof typeof en, string> = {
   'cluster.roleLost': '拥有此角色的用户将失去相应权限。',
   'cluster.roles': 'etcd 角色',
   'cluster.root': 'cetcd 使用 root 管理集群。可在“配置”页修改 root 密码。',
-  'cluster.userLost': '以此用户身份认证的客户端将立即失去访问权限。',
+  'cluster.userLost': '开启身份认证时，以此用户身份认证的客户端将立即失去访问权限。此用户的证书不会被吊销。',
+  'cluster.certificatesRemain':
+    '已删除用户的以下证书仍然有效：{serials}。未开启身份认证时，这些证书拥有全部权限；日后创建同名用户时，它们也能以该用户的身份访问。请在“连接”页签中吊销。',
   'cluster.users': 'etcd 用户',
   'rotation.action': '轮换凭证',
   'rotation.confirm': '轮换 {name} 的凭证？',

@@ -36,10 +36,12 @@ export const connect: Record<keyof typeof en, string> = {
   'certificates.days': '有效期（天）',
   'certificates.serial': '序列号',
   'certificates.issuedAt': '签发时间',
+  'certificates.issuedBy': '签发人',
   'certificates.expires': '到期时间',
   'certificates.revoke': '吊销',
   'certificates.revokeOf': '吊销证书 {name}',
-  'certificates.revokeHint': '成员将拒绝此证书，且无法撤销此操作。入口上的所有客户端连接会断开一次，其他客户端会自动重连。',
+  'certificates.revokeHint':
+    '成员将拒绝此证书，且无法撤销此操作。入口上的所有客户端连接会断开一次，其他客户端会自动重连。',
   'certificate.valid': '有效',
   'certificate.revoking': '吊销中',
   'certificate.revoked': '已吊销',

@@ -13,8 +13,8 @@ import { Alert } from '../../ui/Notice'
 import { Failure, Waiting } from '../../ui/States'
 import { Status } from '../../ui/Status'
 import { Scrolling, Table } from '../../ui/Table'
-import { Button, RowButton } from '../../ui/td'
 import { Time } from '../../ui/Time'
+import { Button, RowButton } from '../../ui/td'
 import { given, numberOf, useForm } from '../../ui/useForm'
 import { IssuedFiles } from './Credentials'
 
@@ -71,15 +71,23 @@ function CertificateTable({ certificates, onRevoke }: TableProps) {
         rows={certificates}
         id={(row) => row.SerialNumber}
         columns={[
-          { title: t('certificates.user'), cell: (row) => row.CommonName || <span className="quiet">{t('certificates.noUser')}</span> },
+          {
+            title: t('certificates.user'),
+            cell: (row) => row.CommonName || <span className="quiet">{t('certificates.noUser')}</span>,
+          },
           { title: t('certificates.serial'), className: 'mono wrap', cell: (row) => row.SerialNumber },
           { title: t('column.state'), cell: (row) => <Status of="certificate" value={row.State} /> },
           { title: t('certificates.issuedAt'), cell: (row) => <Time at={row.IssuedAt} /> },
+          { title: t('certificates.issuedBy'), cell: (row) => row.IssuedBy ?? '–' },
           { title: t('certificates.expires'), cell: (row) => <Time at={row.ExpiresAt} /> },
         ]}
         actions={(row) =>
           row.State === 'valid' && (
-            <RowButton danger aria-label={t('certificates.revokeOf', { name: nameOf(row) })} onClick={() => onRevoke(row)}>
+            <RowButton
+              danger
+              aria-label={t('certificates.revokeOf', { name: nameOf(row) })}
+              onClick={() => onRevoke(row)}
+            >
               {t('certificates.revoke')}
             </RowButton>
           )

@@ -3,7 +3,7 @@
 import { useState } from 'react'
 import { useRead } from '../../api/queries'
 import { useHasAction } from '../../api/schema'
-import type { EtcdPermission, EtcdRole, EtcdUser } from '../../api/types'
+import type { DeleteEtcdUserResponse, EtcdPermission, EtcdRole, EtcdUser } from '../../api/types'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { FormDialog } from '../../ui/FormDialog'
@@ -25,6 +25,7 @@ export function ClusterUsers() {
   const roles = useRead('DescribeEtcdRoles', { InstanceId: id }, { enabled: isKnown })
   const [user, setUser] = useState<EtcdUser>()
   const [role, setRole] = useState<EtcdRole>()
+  const [serials, setSerials] = useState<string[]>([])
   if (!isKnown) return null
   const allRoles = roles.data?.Roles ?? []
   const edit = (open: () => void) => (
@@ -40,6 +41,7 @@ export function ClusterUsers() {
         <h2 id="cluster-users">{t('cluster.users')}</h2>
         <p className="quiet">{t('cluster.hint')}</p>
         {users.data?.AuthEnabled === false && <Alert theme="info" message={t('cluster.off')} />}
+        {serials.length > 0 && <Alert theme="warning" role="alert" message={t('cluster.certificatesRemain', { serials: serials.join(', ') })} />}
         <Listing<EtcdUser>
           title={t('cluster.users')}
           query={users}
@@ -55,6 +57,7 @@ export function ClusterUsers() {
             lost: t('cluster.userLost'),
             stays: (one) => one.Name === ROOT,
           }}
+          onRemoved={(answer) => setSerials(((answer as DeleteEtcdUserResponse).Certificates ?? []).map((one) => one.SerialNumber))}
         />
       </section>
       <section className="card stack" aria-labelledby="cluster-roles">

@@ -22,9 +22,11 @@ interface Props<Row> {
   create?: { label: string; open: () => void }
   /** How a row is deleted, and what is lost then; some rows stay. */
   remove: { action: string; request: (row: Row) => Record<string, unknown>; lost: string; stays?: (row: Row) => boolean }
+  /** Receives the response to a deletion. */
+  onRemoved?: (answer: unknown) => void
 }
 
-export function Listing<Row>({ title, query, rows, name, columns, details, none, create, remove }: Props<Row>) {
+export function Listing<Row>({ title, query, rows, name, columns, details, none, create, remove, onRemoved }: Props<Row>) {
   const t = useT()
   const change = useChange()
   const { isOpen, disclose } = useDisclosure()
@@ -69,7 +71,7 @@ export function Listing<Row>({ title, query, rows, name, columns, details, none,
           action={t('delete.confirm')}
           danger
           onClose={() => setGoing(undefined)}
-          onConfirm={() => change(remove.action, remove.request(going))}
+          onConfirm={() => change(remove.action, remove.request(going)).then(onRemoved)}
         >
           <Alert theme="warning" message={remove.lost} />
         </Confirm>

@@ -1,32 +1,39 @@
+import { useState } from 'react'
 import { useRead } from '../../api/queries'
 import type { RoleInfo } from '../../api/types'
 import { useT } from '../../i18n'
 import { Code, Copyable } from '../../ui/Copy'
 import { Attached } from './Attached'
 import { Listing } from './Listing'
+import { Remaining, type Deleted } from './Remaining'
 
 export function Roles() {
   const t = useT()
   const roles = useRead('DescribeRoleList', { Page: 1, Rp: 200 })
+  const [deleted, setDeleted] = useState<Deleted>()
   return (
-    <Listing<RoleInfo>
-      title={t('users.roles')}
-      query={roles}
-      rows={roles.data?.List ?? []}
-      name={(role) => role.RoleName}
-      columns={[
-        { title: t('roles.arn'), cell: (role) => <Copyable text={role.RoleArn} /> },
-        { title: t('users.created'), cell: (role) => role.AddTime },
-      ]}
-      details={(role) => (
-        <div className="stack">
-          <h2>{t('roles.trust')}</h2>
-          <Code code={role.PolicyDocument} label={t('roles.trust')} />
-          <Attached holder={{ kind: 'Role', id: role.RoleId }} />
-        </div>
-      )}
-      none={{ title: t('roles.none'), hint: t('roles.noneHint') }}
-      remove={{ action: 'DeleteRole', request: (role) => ({ RoleId: role.RoleId }), lost: t('roles.lost') }}
-    />
+    <div className="stack">
+      {deleted && <Remaining deleted={deleted} />}
+      <Listing<RoleInfo>
+        title={t('users.roles')}
+        query={roles}
+        rows={roles.data?.List ?? []}
+        name={(role) => role.RoleName}
+        columns={[
+          { title: t('roles.arn'), cell: (role) => <Copyable text={role.RoleArn} /> },
+          { title: t('users.created'), cell: (role) => role.AddTime },
+        ]}
+        details={(role) => (
+          <div className="stack">
+            <h2>{t('roles.trust')}</h2>
+            <Code code={role.PolicyDocument} label={t('roles.trust')} />
+            <Attached holder={{ kind: 'Role', id: role.RoleId }} />
+          </div>
+        )}
+        none={{ title: t('roles.none'), hint: t('roles.noneHint') }}
+        remove={{ action: 'DeleteRole', request: (role) => ({ RoleId: role.RoleId }), lost: t('roles.lost') }}
+        onRemoved={(answer) => setDeleted(answer as Deleted)}
+      />
+    </div>
   )
 }

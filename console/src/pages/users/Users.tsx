@@ -9,15 +9,18 @@ import { given, useForm } from '../../ui/useForm'
 import { Attached } from './Attached'
 import { KeyPairs, NewKey } from './KeyPairs'
 import { Listing } from './Listing'
+import { Remaining, type Deleted } from './Remaining'
 
 export function Users() {
   const t = useT()
   const users = useRead('ListUsers', {})
   const [creating, setCreating] = useState(false)
   const [made, setMade] = useState<{ id: string; secret: string }>()
+  const [deleted, setDeleted] = useState<Deleted>()
   return (
     <div className="stack">
       {made && <NewKey {...made} />}
+      {deleted && <Remaining deleted={deleted} />}
       <Listing<SubAccountInfo>
         title={t('users.users')}
         query={users}
@@ -37,6 +40,7 @@ export function Users() {
         none={{ title: t('users.none'), hint: t('users.noneHint') }}
         create={{ label: t('users.create'), open: () => setCreating(true) }}
         remove={{ action: 'DeleteUser', request: (user) => ({ Name: user.Name, Force: 1 }), lost: t('users.lost') }}
+        onRemoved={(answer) => setDeleted(answer as Deleted)}
       />
       {creating && (
         <CreateUser

@@ -54,7 +54,8 @@ action! {
 action! {
     /// Revokes a certificate issued by IssueEtcdCertificate. Members reject it once its state is `revoked`. The
     /// endpoint cannot see which certificate a connection uses, so it closes all existing connections within seconds,
-    /// and clients reconnect. Direct connections to a member stay open until that member restarts.
+    /// and clients reconnect. Direct connections to a member stay open until that member restarts. Revocation also
+    /// works while the instance is paused.
     changes RevokeEtcdCertificate in "etcd" {
         access: Secret on Instance("InstanceId"),
         extension: true,
@@ -70,7 +71,8 @@ action! {
             /// see when revocation is complete.
             "State" state: String => example("revoked");
             /// Time by which the endpoint will have closed all connections that were opened before the revocation.
-            /// Null until members refuse the certificate.
+            /// Null until members refuse the certificate, and if the endpoint cannot close connections, such as a plain
+            /// Kubernetes Service.
             "ConnectionsEndBy" connections_end_by: Option<String> => example("2026-12-23T10:54:22Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","SerialNumber":"4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12"}"#,

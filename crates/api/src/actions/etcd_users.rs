@@ -1,6 +1,6 @@
 //! The users and roles of a cluster. None is of the published document.
 
-use crate::structures::{EtcdPermission, EtcdRole, EtcdUser};
+use crate::structures::{EtcdCertificate, EtcdPermission, EtcdRole, EtcdUser};
 
 action! {
     /// Lists the etcd users of an instance with their roles, sorted by name. To list the users of the cetcd API, call
@@ -103,7 +103,8 @@ action! {
 }
 
 action! {
-    /// Deletes an etcd user. Succeeds if the user does not exist.
+    /// Deletes an etcd user. Succeeds if the user does not exist. The user's certificates are not revoked. They have full
+    /// access while authentication is off, and identify any later user with the same name.
     changes DeleteEtcdUser in "etcd" {
         access: Destroy on Instance("InstanceId"),
         extension: true,
@@ -114,7 +115,11 @@ action! {
             /// Name of the user.
             "Name" name: String => length(1, 128), example("app");
         }
-        response: DeleteEtcdUserResponse {}
+        response: DeleteEtcdUserResponse {
+            /// The certificates for this user name that members still accept. Null if the caller may not call
+            /// DescribeEtcdCertificates, or if they could not be read.
+            "Certificates" certificates: Option<Vec<EtcdCertificate>>;
+        }
         example_request: r#"{"InstanceId":"etcd-abcd1234","Name":"app"}"#,
         example_response: r#"{"Response":{"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }

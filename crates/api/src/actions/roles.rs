@@ -1,6 +1,6 @@
 //! CAM: roles, which users take on for a while; STS: taking one on.
 
-use crate::structures::{AttachedPolicyOfRole, Credentials, RoleInfo};
+use crate::structures::{AttachedPolicyOfRole, Credentials, RemainingAccess, RoleInfo};
 
 action! {
     /// Creates a role. The role has no permissions until a policy is attached to it.
@@ -29,7 +29,8 @@ action! {
 }
 
 action! {
-    /// Deletes a role. Temporary credentials issued for the role lose all permissions.
+    /// Deletes a role. Temporary credentials issued for the role lose all permissions. Client certificates and snapshot
+    /// shares that its sessions granted keep working, and the response lists them.
     changes DeleteRole in "role" {
         product: Cam,
         access: Destroy on Account,
@@ -40,7 +41,14 @@ action! {
             /// Name of the role.
             "RoleName" role_name: Option<String> => length(0, 128), example("deployer");
         }
-        response: DeleteRoleResponse {}
+        response: DeleteRoleResponse {
+            /// Client certificates and snapshot shares that the role granted and that still work, at most 200. Null if
+            /// they could not be read. This field is a cetcd extension.
+            "RemainingAccess" remaining_access: Option<Vec<RemainingAccess>>;
+            /// Number of such certificates and shares, including those that are not listed because of the limit or the
+            /// caller's permissions. This field is a cetcd extension.
+            "RemainingAccessCount" remaining_access_count: Option<u64> => example("0");
+        }
         example_request: r#"{"RoleName":"deployer"}"#,
         example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
@@ -91,7 +99,8 @@ action! {
 }
 
 action! {
-    /// Changes who may assume a role. Temporary credentials that were already issued stay valid until they expire.
+    /// Changes who may assume a role. Temporary credentials of callers that the role no longer trusts stop working
+    /// immediately.
     changes UpdateAssumeRolePolicy in "role" {
         product: Cam,
         access: Write on Account,

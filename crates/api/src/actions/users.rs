@@ -1,6 +1,6 @@
 //! CAM: the sub-users of an account and their key pairs; STS: who is asking, and temporary key pairs.
 
-use crate::structures::{AccessKey, AccessKeyDetail, Credentials, SecretIdLastUsed, SubAccountInfo};
+use crate::structures::{AccessKey, AccessKeyDetail, Credentials, RemainingAccess, SecretIdLastUsed, SubAccountInfo};
 
 action! {
     /// Creates a sub-user. The user has no permissions until a policy is attached to it.
@@ -36,7 +36,8 @@ action! {
 }
 
 action! {
-    /// Deletes a sub-user and its key pairs. The key pairs stop working immediately.
+    /// Deletes a sub-user and its key pairs. The key pairs stop working immediately. Client certificates and snapshot
+    /// shares that the user granted keep working, and the response lists them.
     changes DeleteUser in "user" {
         product: Cam,
         access: Destroy on Account,
@@ -47,7 +48,14 @@ action! {
             /// Set to 1 to delete a user that still has key pairs. Otherwise such a request is refused.
             "Force" force: Option<u64> => one_of(&[0, 1]), example("1");
         }
-        response: DeleteUserResponse {}
+        response: DeleteUserResponse {
+            /// Client certificates and snapshot shares that the user granted and that still work, at most 200. Null if
+            /// they could not be read. This field is a cetcd extension.
+            "RemainingAccess" remaining_access: Option<Vec<RemainingAccess>>;
+            /// Number of such certificates and shares, including those that are not listed because of the limit or the
+            /// caller's permissions. This field is a cetcd extension.
+            "RemainingAccessCount" remaining_access_count: Option<u64> => example("0");
+        }
         example_request: r#"{"Name":"ci","Force":1}"#,
         example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }

@@ -209,3 +209,23 @@ structure! {
         "Uin" uin: Option<u64> => example("100000000011");
     }
 }
+
+structure! {
+    /// A client certificate or snapshot share that still works after the deletion of the user or role that granted it.
+    /// This structure is a cetcd extension.
+    out RemainingAccess {
+        /// Kind of access: `certificate` or `snapshot-share`.
+        "Type" kind: String => example("certificate");
+        /// Region of the instance.
+        "Region" region: String => example("ap-guangzhou");
+        /// ID of the instance.
+        "InstanceId" instance_id: String => example("etcd-abcd1234");
+        /// Serial number of the certificate, or name of the snapshot.
+        "Name" name: String => example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
+        /// The etcd user that the certificate identifies, if any, or the account that the snapshot is shared with.
+        "Grantee" grantee: String => example("app");
+        /// Name of the user or role session that granted the access. Null if an earlier release did not record it, so
+        /// the access may or may not come from the deleted user or role.
+        "GrantedBy" granted_by: Option<String> => example("ci");
+    }
+}

@@ -67,6 +67,8 @@ structure! {
         /// State of the certificate: `valid`, `revoking` (some members still accept it), `revoked`, `expired` or
         /// `withdrawn` (the members no longer trust its CA).
         "State" state: String => example("valid");
+        /// Name of the API user or role session that requested the certificate. Null if an earlier release issued it.
+        "IssuedBy" issued_by: Option<String> => example("ci");
     }
 }
 

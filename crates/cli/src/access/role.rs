@@ -3,21 +3,25 @@
 use anyhow::{Result, bail};
 use cetcd_api::actions::{
     AssumeRoleRequest, AttachRolePolicyRequest, CreateRoleRequest, DeleteRoleRequest, DescribeRoleListRequest,
-    GetCallerIdentityRequest, UpdateAssumeRolePolicyRequest,
+    DetachRolePolicyRequest, GetCallerIdentityRequest, ListAttachedRolePoliciesRequest, UpdateAssumeRolePolicyRequest,
 };
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use super::policy;
+use super::{policy, remaining};
 use crate::{
-    client::Client,
-    output::{Format, cells, inform, print_all, print_data, say},
+    client::{Client, unless_refused},
+    output::{Format, cells, inform, print, print_data, say, set_outcome},
 };
+
+/// The largest page of ListAttachedRolePolicies. A role cannot have more policies.
+const PAGE: u64 = 200;
 
 /// Roles.
 #[derive(Debug, Subcommand)]
 pub enum Roles {
-    /// Create a role, or change who may assume an existing role
+    /// Create a role, or change who may assume an existing role. Sessions that it no longer trusts stop working
     Write {
         /// Name of the role
         name: String,
@@ -27,12 +31,26 @@ pub enum Roles {
         /// Identity provider and subject that may assume the role, such as `github=repo:me/app:*` (repeatable)
         #[arg(long, value_name = "PROVIDER=SUBJECT")]
         login: Vec<String>,
-        /// Name of a policy to attach (repeatable)
+        /// Name of a policy to attach (repeatable). Policies that are already attached stay attached
         #[arg(long, value_name = "NAME")]
         policy: Vec<String>,
     },
-    /// List roles
+    /// List roles and their policies
     List,
+    /// Attach a policy to a role
+    Attach {
+        /// Name of the policy
+        policy: String,
+        /// Name of the role
+        role: String,
+    },
+    /// Detach a policy from a role, with immediate effect on its sessions
+    Detach {
+        /// Name of the policy
+        policy: String,
+        /// Name of the role
+        role: String,
+    },
     /// Delete a role and invalidate its temporary credentials
     Delete {
         /// Name of the role
@@ -58,32 +76,36 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
             let policies = policy.iter().map(|name| policy::id(client, name)).collect::<Result<Vec<_>>>()?;
             let policy_document = trusting(client, trust, login)?.to_string();
             let is_there = client.list(&DescribeRoleListRequest::default())?.iter().any(|role| role.role_name == *name);
-            if is_there {
-                client.call(&UpdateAssumeRolePolicyRequest {
-                    role_name: Some(name.clone()),
-                    role_id: None,
-                    policy_document,
-                })?;
+            let mut outcome = if is_there {
+                let role_name = Some(name.clone());
+                client
+                    .call(&UpdateAssumeRolePolicyRequest { role_name, role_id: None, policy_document })?
+                    .json()
+                    .clone()
             } else {
-                client.call(&CreateRoleRequest { role_name: name.clone(), policy_document, ..Default::default() })?;
-            }
+                let request = CreateRoleRequest { role_name: name.clone(), policy_document, ..Default::default() };
+                client.call(&request)?.json().clone()
+            };
             for id in policies {
-                client.call(&AttachRolePolicyRequest {
-                    policy_id: Some(id),
-                    attach_role_name: Some(name.clone()),
-                    ..Default::default()
-                })?;
+                attach(client, id, name)?;
             }
             inform!("{} role {name}.", if is_there { "Updated" } else { "Created" });
+            let attached = if is_there { attached(client, name)? } else { Some(policy.clone()) };
+            report_policies(name, policy, attached.as_deref());
+            outcome["Policies"] = json!(attached);
+            set_outcome(outcome);
             Ok(())
         }
-        Roles::List => {
-            let all = client.list(&DescribeRoleListRequest::default())?;
-            print_all(format, &all, ["name", "arn", "created"], |role| cells!(role; role_name, role_arn, add_time))
+        Roles::List => list(client, format),
+        Roles::Attach { policy, role } => attach(client, policy::id(client, policy)?, role),
+        Roles::Detach { policy, role } => {
+            let (policy_id, detach_role_name) = (Some(policy::id(client, policy)?), Some(role.clone()));
+            client.call(&DetachRolePolicyRequest { policy_id, detach_role_name, ..Default::default() }).map(drop)
         }
         Roles::Delete { name } => {
-            client.call(&DeleteRoleRequest { role_name: Some(name.clone()), role_id: None })?;
+            let answer = client.call(&DeleteRoleRequest { role_name: Some(name.clone()), role_id: None })?;
             inform!("Deleted role {name}.");
+            remaining::report(name, answer.remaining_access.as_deref(), answer.remaining_access_count);
             Ok(())
         }
         Roles::Assume { arn, session, duration } => {
@@ -106,6 +128,47 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
             inform!("These credentials expire at {}.", answer.expiration);
             Ok(())
         }
+    }
+}
+
+fn list(client: &Client, format: Format) -> Result<()> {
+    let (mut data, mut rows) = (Vec::new(), Vec::new());
+    for role in client.list(&DescribeRoleListRequest::default())? {
+        let policies = attached(client, &role.role_name)?;
+        let mut item = role.json().clone();
+        item["Policies"] = json!(policies);
+        data.push(item);
+        let mut row = Vec::from(cells!(role; role_name, role_arn, add_time));
+        row.push(policies.map_or_else(|| "unknown".to_owned(), |names| names.join(" ")));
+        rows.push(row);
+    }
+    print(format, &data.into(), &["name", "arn", "created", "policies"], rows)
+}
+
+fn attach(client: &Client, policy_id: u64, role: &str) -> Result<()> {
+    let (policy_id, attach_role_name) = (Some(policy_id), Some(role.to_owned()));
+    client.call(&AttachRolePolicyRequest { policy_id, attach_role_name, ..Default::default() }).map(drop)
+}
+
+/// The names of a role's policies, or `None` if the server refuses to list them.
+fn attached(client: &Client, role: &str) -> Result<Option<Vec<String>>> {
+    let request = ListAttachedRolePoliciesRequest { page: 1, rp: PAGE, role_id: None, role_name: Some(role.into()) };
+    let answer = unless_refused(client.call(&request))?;
+    Ok(answer.map(|answer| answer.list.iter().flatten().map(|one| one.policy_name.clone()).collect()))
+}
+
+/// Prints a role's policies, with a warning for each one that was kept although `--policy` names others.
+fn report_policies(role: &str, named: &[String], attached: Option<&[String]>) {
+    let Some(attached) = attached else {
+        return inform!("warning: the role keeps its earlier policies, and the server refused to list them.");
+    };
+    inform!("Policies: {}", if attached.is_empty() { "none".to_owned() } else { attached.join(", ") });
+    for kept in attached.iter().filter(|policy| !named.is_empty() && !named.contains(policy)) {
+        inform!(
+            "warning: {kept} is still attached. Remove it with `cetcd access role detach {} {}`.",
+            quote(kept),
+            quote(role)
+        );
     }
 }
 

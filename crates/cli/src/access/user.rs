@@ -9,7 +9,7 @@ use cetcd_core::shell::quote;
 use clap::Subcommand;
 use serde_json::{Value, json};
 
-use super::{policy, uin};
+use super::{policy, remaining, uin};
 use crate::{
     client::Client,
     output::{Format, cells, inform, print_data, print_items, say, text},
@@ -31,7 +31,7 @@ pub enum Users {
     },
     /// List users
     List,
-    /// Delete a user and its key pairs
+    /// Delete a user and its key pairs, and list the certificates and snapshot shares that remain
     Delete {
         /// Name of the user
         name: String,
@@ -103,8 +103,9 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             print_items(format, &answer, |f| f.data, headings, |user| cells!(user; name, uin, remark, create_time))
         }
         Users::Delete { name } => {
-            client.call(&DeleteUserRequest { name: name.clone(), force: Some(1) })?;
+            let answer = client.call(&DeleteUserRequest { name: name.clone(), force: Some(1) })?;
             inform!("Deleted user {name}. Its key pairs no longer work.");
+            remaining::report(name, answer.remaining_access.as_deref(), answer.remaining_access_count);
             Ok(())
         }
     }

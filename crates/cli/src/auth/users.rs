@@ -8,8 +8,9 @@ use cetcd_api::{
         DeleteEtcdRoleRequest, DeleteEtcdUserRequest, DescribeEtcdRolesRequest, DescribeEtcdUsersRequest,
         SetEtcdRoleRequest, SetEtcdUserRequest,
     },
-    structures::{EtcdPermission, EtcdRole},
+    structures::{EtcdCertificate, EtcdPermission, EtcdRole},
 };
+use cetcd_core::shell::quote;
 use clap::Subcommand;
 use secrecy::ExposeSecret;
 
@@ -46,7 +47,7 @@ pub enum Users {
         #[arg(long, conflicts_with = "password")]
         password_stdin: bool,
     },
-    /// Delete an etcd user
+    /// Delete an etcd user, and list its certificates, which are not revoked
     Delete {
         /// Name or ID of the instance
         id: String,
@@ -159,8 +160,28 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             Ok(())
         }
         Users::Delete { id, name } => {
-            client.call(&DeleteEtcdUserRequest { instance_id: id.into(), name: name.clone() }).map(drop)
+            let answer = client.call(&DeleteEtcdUserRequest { instance_id: id.into(), name: name.clone() })?;
+            report_certificates(id, name, answer.certificates.as_deref());
+            Ok(())
         }
+    }
+}
+
+/// Warns of the certificates of a deleted user. `None` means that the server did not list them.
+fn report_certificates(id: &str, name: &str, certificates: Option<&[EtcdCertificate]>) {
+    if certificates.is_some_and(<[_]>::is_empty) {
+        return;
+    }
+    inform!(
+        "warning: certificates for {name} are not revoked. They have full access while authentication is off, and \
+         identify any later user with this name."
+    );
+    let Some(certificates) = certificates else {
+        return inform!("List them with `cetcd credentials list {}`.", quote(id));
+    };
+    inform!("To revoke them:");
+    for certificate in certificates {
+        inform!("  cetcd credentials revoke {} {}", quote(id), certificate.serial_number);
     }
 }
 

@@ -268,6 +268,7 @@ impl Backups for StoredBackups {
                 test_wanted: false,
                 refusal: None,
                 shared_with: BTreeSet::new(),
+                shared_by: BTreeMap::new(),
                 deleting: false,
                 held_for: BTreeMap::new(),
                 raised_to: 0,

@@ -139,6 +139,7 @@ fn client_certificates_of_a_withdrawn_ca_are_left_out() {
         until: now + LEAF_LIFE,
         authority: authority.to_owned(),
         revocation: None,
+        issued_by: None,
     };
     let current = inspect(&all.authority.cert).unwrap().key_id;
     all.downloaded = Some(certificate("01", &current));

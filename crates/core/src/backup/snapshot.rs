@@ -6,7 +6,7 @@ use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
 use super::{Outline, Policy, Trouble};
-use crate::{Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status};
+use crate::{Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status, grantor::Grantor};
 
 /// A snapshot that was asked for, is being taken, or is there. It outlives its instance.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -66,6 +66,9 @@ pub struct Snapshot {
     /// The other accounts that may make instances of it.
     #[serde(default)]
     pub shared_with: BTreeSet<String>,
+    /// Who added each of those accounts. Earlier releases did not record it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub shared_by: BTreeMap<String, Grantor>,
     /// It is to be removed.
     pub deleting: bool,
     /// Its deletion removes only the record and leaves the storage alone.
@@ -216,6 +219,7 @@ impl Snapshot {
             test_wanted: false,
             refusal: None,
             shared_with: BTreeSet::new(),
+            shared_by: BTreeMap::new(),
             deleting: false,
             held_for: BTreeMap::new(),
             raised_to: 0,

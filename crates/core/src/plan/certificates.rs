@@ -1,7 +1,11 @@
 //! Certificates: renewed long before they end, given to members that run, and moved from one CA to the next.
 
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, SignedDuration, Timestamp, rolling};
-use crate::certificates::{Handover, OnDisk};
+use crate::{
+    Status,
+    certificates::{Handover, OnDisk},
+    observed::Observed,
+};
 
 /// Renews what ends, and a CA that is not valid now. It comes before all that heals: a member that presents what has ended is
 /// refused by all others, so that neither it nor anything else of it could be seen to serve.
@@ -24,13 +28,13 @@ pub(super) fn rename(inputs: &Inputs<'_>) -> Option<Plan> {
 
 /// Brings it to the members that run; the others get it when they are started. After what heals without it: a disk
 /// that takes no file must not keep the others from being served. Another key waits for a restart that is to come, unless
-/// no client is let in before.
+/// no client is let in before or a revocation is pending.
 pub(super) fn deliver(inputs: &Inputs<'_>) -> Option<Plan> {
     let wanted = rolling::Wanted::of(inputs);
     let differs = |record: &MemberRecord, member: &ObservedMember| match member.presents {
         OnDisk::Same => false,
         OnDisk::OtherCertificates | OnDisk::Ended => true,
-        OnDisk::OtherKeys => !wanted.differs(record, member),
+        OnDisk::OtherKeys => is_revoking(inputs) || !wanted.differs(record, member),
     };
     let ordinals: Vec<u32> = inputs
         .observed_members()
@@ -39,6 +43,29 @@ pub(super) fn deliver(inputs: &Inputs<'_>) -> Option<Plan> {
         .collect();
     let because = Fact::CertificatesNotDelivered { ordinals: ordinals.clone() };
     (!ordinals.is_empty()).then(|| Action::DeliverCertificates { ordinals }.because(because))
+}
+
+/// The next step of a revocation, for an instance whose certificates are otherwise left alone.
+pub(super) fn revoke(inputs: &Inputs<'_>) -> Option<Plan> {
+    is_revoking(inputs).then(|| deliver(inputs)).flatten().or_else(|| end_connections(inputs))
+}
+
+fn is_revoking(inputs: &Inputs<'_>) -> bool {
+    inputs.observed.issued.revocations > inputs.status.enforced_revocations()
+}
+
+/// The next value of [`Status::member_revocations`].
+pub fn member_revocations(status: &Status, observed: &Observed) -> Option<u64> {
+    let has_list = |member: &ObservedMember| match member.process {
+        Process::Running => member.presents == OnDisk::Same,
+        Process::Unknown => false,
+        // A member gets the list when it is started.
+        Process::Absent | Process::Exited { .. } => true,
+    };
+    let cannot_close = observed.endpoint.serving && observed.endpoint.revocations.is_none();
+    let is_enforced = observed.unobserved.is_none() && observed.members.iter().all(has_list);
+    let is_new = observed.issued.revocations > status.enforced_revocations();
+    if cannot_close && is_enforced && is_new { Some(observed.issued.revocations) } else { status.member_revocations }
 }
 
 /// Ends the connections from before a certificate was revoked, once members refuse that certificate.

@@ -1,13 +1,13 @@
 //! What a person asked for: a pause, or an operation that is done once.
 
-use super::{Action, Fact, Inputs, Plan, internet, maintenance, serving_clients};
+use super::{Action, Fact, Inputs, Plan, certificates, internet, maintenance, serving_clients};
 use crate::{
     health::why_paused,
     operation::{Operation, OperationKind},
 };
 
-/// Leaves the members alone while a person works on the instance. Only access through the endpoint still changes: it follows
-/// the lease, and a public address that nothing guards any more is closed.
+/// Leaves the members alone while a person works on the instance. Only access still changes: the endpoint follows the lease, an
+/// unprotected public address is closed, and revocations take effect.
 pub(super) fn pause(inputs: &Inputs<'_>) -> Option<Plan> {
     let pause = inputs.pause()?;
     if let Some(plan) = follow_lease(inputs) {
@@ -18,7 +18,7 @@ pub(super) fn pause(inputs: &Inputs<'_>) -> Option<Plan> {
         let close = Action::ServeEndpoint { backends: endpoint.backends.clone(), public: None };
         return Some(close.because(internet::not_public(inputs.instance, inputs.observed)));
     }
-    Some(Plan::wait(None, why_paused(pause)))
+    certificates::revoke(inputs).or_else(|| Some(Plan::wait(None, why_paused(pause))))
 }
 
 /// Blocks the clients of an expired instance, and admits them again after its renewal.

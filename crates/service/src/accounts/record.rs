@@ -187,6 +187,12 @@ impl RoleRecord {
     pub(super) fn key(&self) -> String {
         role_key(&self.account, self.id)
     }
+
+    /// Whether the trust policy cannot have changed since a session that ends at `expires` began.
+    pub(super) fn is_unchanged_during(&self, expires: Timestamp) -> bool {
+        let seconds_left = u64::try_from(expires.duration_since(self.updated_at).as_secs());
+        self.updated_at == self.created_at || seconds_left.is_ok_and(|left| left >= self.session_seconds)
+    }
 }
 
 impl PolicyRecord {

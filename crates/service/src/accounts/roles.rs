@@ -120,7 +120,7 @@ pub async fn get(store: &dyn Store, account: &str, which: &Which) -> Result<Role
     Ok(stored(store, account, which).await?.1.into())
 }
 
-/// Says anew who may take a role on. Sessions of it go on until their time is over.
+/// Replaces the trust policy. Sessions that the new policy does not allow stop working.
 pub async fn set_trust(
     store: &dyn Store,
     account: &str,
@@ -137,11 +137,11 @@ pub async fn set_trust(
     .await
 }
 
-/// Deletes a role: its sessions may do nothing more.
-pub async fn delete(store: &dyn Store, account: &str, which: &Which) -> Result<(), Error> {
-    let (entry, _) = stored(store, account, which).await?;
+/// Deletes a role and returns its ID. Its sessions lose all permissions.
+pub async fn delete(store: &dyn Store, account: &str, which: &Which) -> Result<u64, Error> {
+    let (entry, role) = stored(store, account, which).await?;
     store.txn(Txn::new().delete(&entry.key)).await?;
-    Ok(())
+    Ok(role.id)
 }
 
 /// Attaches a policy to a role. Doing it again is no error.

@@ -2,6 +2,7 @@
 //!
 //! Nothing of them is stored: the token that a client sends beside the key pair holds all there is to know, sealed for
 //! that one SecretId. They end with their time, with the key pair that asked for them, if one did, and with their user or role.
+//! The session of a role also ends when the role no longer trusts whoever assumed it.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -16,6 +17,7 @@ use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
 use super::KeyPair;
+use super::grant::Grant;
 use super::keys;
 
 /// What a temporary key pair stands for.
@@ -40,6 +42,9 @@ pub struct Role {
     pub account: String,
     /// Its ID.
     pub id: u64,
+    /// The facts on which it was assumed. Absent in tokens of earlier releases.
+    #[serde(default)]
+    pub grant: Option<Grant>,
 }
 
 /// What a new temporary key pair is to be.

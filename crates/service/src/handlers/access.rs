@@ -4,6 +4,7 @@
 mod groups;
 mod keys;
 mod policies;
+mod remaining;
 mod roles;
 mod sts;
 mod test;

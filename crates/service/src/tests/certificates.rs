@@ -25,7 +25,7 @@ async fn keep(bench: &Bench, id: &InstanceId, all: &InstanceCertificates) {
 }
 
 /// An instance that has a CA.
-async fn certified(bench: &Bench) -> (InstanceId, InstanceCertificates) {
+pub async fn certified(bench: &Bench) -> (InstanceId, InstanceCertificates) {
     let id = bench.made().await;
     let now = context().now;
     let all = InstanceCertificates::new(authority(now), authority(now), authority(now));

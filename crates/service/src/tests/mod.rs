@@ -16,6 +16,7 @@ mod create;
 mod credentials;
 mod delete;
 mod dry_run;
+mod ending_access;
 mod etcd_users;
 mod events;
 mod health;

@@ -356,6 +356,25 @@ fn a_member_whose_certificate_has_ended_is_given_other_keys_at_once_and_others_w
     assert!(matches!(decided(&world), Step::Wait { .. }));
     world.2.members[1].presents = OnDisk::Ended;
     assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
+    // A revocation does not wait for the restart either.
+    (world.2.issued.revocations, world.2.endpoint.revocations) = (1, Some(0));
+    assert!(matches!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals }) if ordinals.len() > 1));
+}
+
+#[test]
+fn members_alone_complete_a_revocation_behind_a_plain_service() {
+    let (_, status, mut observed) = well(3);
+    let enforced = |observed: &Observed| crate::plan::member_revocations(&status, observed);
+    observed.endpoint.revocations = None;
+    assert_eq!(enforced(&observed), None);
+    observed.issued.revocations = 1;
+    assert_eq!(enforced(&observed), Some(1));
+    observed.members[1].presents = OnDisk::OtherCertificates;
+    assert_eq!(enforced(&observed), None);
+    (observed.members[1].presents, observed.members[1].process) = (OnDisk::Same, Process::Unknown);
+    assert_eq!(enforced(&observed), None);
+    (observed.members[1].process, observed.endpoint.revocations) = (Process::Running, Some(0));
+    assert_eq!(enforced(&observed), None, "this endpoint must close its connections first");
 }
 
 #[test]

@@ -4,6 +4,7 @@ use super::healing::{NOW, decided, well};
 use crate::{
     Instance, Status,
     action::Action,
+    certificates::OnDisk,
     internet::PublicRoute,
     observed::{Health, Observed, ObservedPublic, Process},
     operation::{Operation, OperationKind, Pause},
@@ -114,4 +115,18 @@ fn a_pause_keeps_no_public_address_open_that_has_to_be_closed() {
     let route = PublicRoute { listen: client(9), allowed: Vec::new() };
     world.2.endpoint.public = Some(ObservedPublic { route, serving: true, error: None });
     assert!(matches!(decided(&world), Step::Act(Action::ServeEndpoint { public: None, .. })));
+}
+
+#[test]
+fn a_pause_holds_back_renewed_certificates_but_not_a_revocation() {
+    let mut world = paused();
+    world.2.endpoint.revocations = Some(0);
+    world.2.members[1].presents = OnDisk::OtherCertificates;
+    assert!(matches!(decided(&world), Step::Wait { .. }));
+    world.2.issued.revocations = 1;
+    assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
+    world.2.members[1].presents = OnDisk::Same;
+    assert_eq!(decided(&world), Step::Act(Action::EndConnections));
+    world.2.endpoint.revocations = Some(1);
+    assert!(matches!(decided(&world), Step::Wait { .. }));
 }

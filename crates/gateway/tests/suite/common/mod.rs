@@ -8,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use cetcd_api::{Action, Error as ApiError, actions, for_each_action};
 use cetcd_gateway::{Gateway, Options};
-use cetcd_service::{Context, Credentials, Handler, KeyPair, Rights};
+use cetcd_service::{Context, Credentials, Handler, KeyPair, Rights, accounts::Session};
 use cetcd_signature::{tc3, v1};
 use cetcd_store::ManualClock;
 use http::{Request, Response};
@@ -96,6 +96,10 @@ impl Credentials for Fixed {
 
     fn temporary(&self, _secret_id: &str, _token: &str) -> Option<Arc<KeyPair>> {
         None
+    }
+
+    fn is_trusted(&self, _session: &Session, _now: jiff::Timestamp) -> bool {
+        true
     }
 
     fn rights(&self, _pair: &KeyPair, _source: IpAddr) -> Rights {

@@ -41,8 +41,10 @@ impl Handler<CreateRole> for Service {
 impl Handler<DeleteRole> for Service {
     async fn handle(&self, context: &Context, request: DeleteRoleRequest) -> Result<DeleteRoleResponse, Error> {
         let role = which("RoleId", request.role_id, request.role_name)?;
-        self.changed(roles::delete(self.records(), &context.account, &role).await).await?;
-        Ok(DeleteRoleResponse {})
+        let id = self.changed(roles::delete(self.records(), &context.account, &role).await).await?;
+        let remaining = self.remaining_access(context, |grantor| grantor.role == Some(id)).await;
+        let (remaining_access, remaining_access_count) = remaining.map(|found| (found.listed, found.count)).unzip();
+        Ok(DeleteRoleResponse { remaining_access, remaining_access_count })
     }
 }
 

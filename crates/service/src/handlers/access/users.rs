@@ -57,7 +57,9 @@ impl Handler<DeleteUser> for Service {
             }
         }
         self.changed(users::delete_user(self.records(), &context.account, &user.user).await).await?;
-        Ok(DeleteUserResponse {})
+        let remaining = self.remaining_access(context, |grantor| grantor.user.as_ref() == Some(&user.user)).await;
+        let (remaining_access, remaining_access_count) = remaining.map(|found| (found.listed, found.count)).unzip();
+        Ok(DeleteUserResponse { remaining_access, remaining_access_count })
     }
 }
 

@@ -132,8 +132,11 @@ impl Handler<ShareEtcdSnapshot> for Service {
             if snapshot.state != SnapshotState::Done {
                 return Err(not_taken(snapshot));
             }
-            snapshot.shared_with = request.account_ids.iter().cloned().collect();
+            let before = std::mem::replace(&mut snapshot.shared_with, request.account_ids.iter().cloned().collect());
             snapshot.shared_with.remove(&snapshot.account);
+            snapshot.shared_by.retain(|account, _| snapshot.shared_with.contains(account));
+            let added = snapshot.shared_with.difference(&before);
+            snapshot.shared_by.extend(added.map(|account| (account.clone(), self.grantor(context))));
             Ok(())
         })
         .await?;

@@ -10,14 +10,14 @@ use cetcd_api::{
     },
     structures::{EtcdCertificate, EtcdCredential},
 };
-use cetcd_core::{Instance, InstanceId, member::KeyPair};
+use cetcd_core::{Instance, InstanceId, grantor::Grantor, member::KeyPair};
 use cetcd_pki::Authority;
 use cetcd_store::{
     Compare, Txn,
     issued::{self, IssuedCertificate},
     records::{self, InstanceCertificates, Record},
 };
-use jiff::SignedDuration;
+use jiff::{SignedDuration, Timestamp};
 
 use super::revoke;
 use crate::{
@@ -28,6 +28,8 @@ use crate::{
 
 /// The most of an instance that have not ended.
 const MOST: usize = 500;
+
+const VALID: &str = "valid";
 
 impl Handler<IssueEtcdCertificate> for Service {
     async fn handle(
@@ -53,6 +55,7 @@ impl Handler<IssueEtcdCertificate> for Service {
                 until: leaf.not_after,
                 authority: authority.info().key_id.clone(),
                 revocation: None,
+                issued_by: Some(self.grantor(context)),
             };
             let trusted = trusted(id, &all)?;
             let has_ended =
@@ -92,31 +95,56 @@ impl Handler<DescribeEtcdCertificates> for Service {
         request: DescribeEtcdCertificatesRequest,
     ) -> Result<DescribeEtcdCertificatesResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        let id = &instance.id;
-        let mut all = self.issued(id).await?;
-        let trusted = match self.certificates(id).await? {
-            Some(certificates) if !all.is_empty() => trusted(id, &certificates.value)?,
-            _ => BTreeSet::new(),
-        };
-        all.sort_by(|a, b| (b.issued_at, &b.serial).cmp(&(a.issued_at, &a.serial)));
-        let state = |known: &IssuedCertificate| match known.revocation {
-            _ if known.until <= context.now => "expired",
-            _ if !trusted.contains(&known.authority) => "withdrawn",
-            Some(number) => revoke::state(self.is_in_force(id, number)),
-            None => "valid",
-        };
-        let shown = all.into_iter().map(|known| EtcdCertificate {
-            state: state(&known).to_owned(),
-            serial_number: known.serial,
-            common_name: known.common_name.unwrap_or_default(),
-            issued_at: time(known.issued_at),
-            expires_at: time(known.until),
-        });
-        Ok(DescribeEtcdCertificatesResponse { certificates: Some(shown.collect()) })
+        let all = self.listed_certificates(&instance.id, context.now).await?;
+        Ok(DescribeEtcdCertificatesResponse { certificates: Some(all.into_iter().map(|one| one.shown).collect()) })
+    }
+}
+
+/// An issued certificate as the API shows it, and who requested it.
+pub(crate) struct Listed {
+    pub shown: EtcdCertificate,
+    pub issued_by: Option<Grantor>,
+}
+
+impl Listed {
+    /// Whether any member may still accept the certificate.
+    pub fn is_accepted(&self) -> bool {
+        [VALID, revoke::state(false)].contains(&self.shown.state.as_str())
     }
 }
 
 impl Service {
+    /// The certificates that were issued for an instance, newest first.
+    pub(crate) async fn listed_certificates(&self, id: &InstanceId, now: Timestamp) -> Result<Vec<Listed>, Error> {
+        let mut all = self.issued(id).await?;
+        if all.is_empty() {
+            return Ok(Vec::new());
+        }
+        let trusted = match self.certificates(id).await? {
+            Some(certificates) => trusted(id, &certificates.value)?,
+            None => BTreeSet::new(),
+        };
+        all.sort_by(|a, b| (b.issued_at, &b.serial).cmp(&(a.issued_at, &a.serial)));
+        let state = |known: &IssuedCertificate| match known.revocation {
+            _ if known.until <= now => "expired",
+            _ if !trusted.contains(&known.authority) => "withdrawn",
+            Some(number) => revoke::state(self.is_in_force(id, number)),
+            None => VALID,
+        };
+        let listed = all.into_iter().map(|known| Listed {
+            shown: EtcdCertificate {
+                state: state(&known).to_owned(),
+                serial_number: known.serial,
+                common_name: known.common_name.unwrap_or_default(),
+                issued_at: time(known.issued_at),
+                expires_at: time(known.until),
+                issued_by: known.issued_by.as_ref().map(|grantor| grantor.name.clone()),
+            },
+            issued_by: known.issued_by,
+        });
+        Ok(listed.collect())
+    }
+
     /// The certificates of an instance whose CA can issue one to a client now.
     async fn issuing(&self, instance: &Instance) -> Result<Record<InstanceCertificates>, Error> {
         let id = &instance.id;

@@ -57,6 +57,7 @@ impl Service {
             until: client.not_after,
             authority: authority.key_id,
             revocation: None,
+            issued_by: None,
         };
         let error = match self.within(RECORD_WITHIN, self.write_download(id, all.clone(), download)).await {
             Some(Ok(true) | Err(cetcd_store::Error::DryRun)) => return,

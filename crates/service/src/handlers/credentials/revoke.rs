@@ -38,10 +38,11 @@ impl Handler<RevokeEtcdCertificate> for Service {
         let mut moved = self.view.subscribe();
         let in_force = async { while !self.is_in_force(&id, number) && moved.changed().await.is_ok() {} };
         let is_in_force = self.within(IN_FORCE_WITHIN, in_force).await.is_some();
+        let closes_connections = self.view.status(&id).is_some_and(|status| status.revocations >= number);
         let end_by = context.now.saturating_add(CONNECTIONS_LAST).unwrap_or(context.now);
         Ok(RevokeEtcdCertificateResponse {
             state: state(is_in_force).to_owned(),
-            connections_end_by: is_in_force.then(|| time(end_by)),
+            connections_end_by: closes_connections.then(|| time(end_by)),
         })
     }
 }
@@ -54,7 +55,7 @@ pub(crate) fn state(is_in_force: bool) -> &'static str {
 impl Service {
     /// Whether members refuse what the instance's revocations up to `number` were about.
     pub(crate) fn is_in_force(&self, id: &InstanceId, number: u64) -> bool {
-        self.view.status(id).is_some_and(|status| status.revocations >= number)
+        self.view.status(id).is_some_and(|status| status.enforced_revocations() >= number)
     }
 
     /// Puts the certificate on the instance's list, unless it is there. Answers which of the instance's revocations is its.

@@ -109,8 +109,10 @@ impl Handler<DeleteEtcdUser> for Service {
     async fn handle(&self, context: &Context, request: DeleteEtcdUserRequest) -> Result<DeleteEtcdUserResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         refuse_root(&request.name)?;
-        self.change_users(&instance, Change::DeleteUser(request.name)).await?;
-        Ok(DeleteEtcdUserResponse {})
+        self.change_users(&instance, Change::DeleteUser(request.name.clone())).await?;
+        // The user is gone, so a failure to list its certificates must not fail the request.
+        let certificates = self.certificates_for(context, &instance.id, &request.name).await.ok();
+        Ok(DeleteEtcdUserResponse { certificates })
     }
 }
 

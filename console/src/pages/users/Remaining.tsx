@@ -1,0 +1,41 @@
+// The certificates and snapshot shares that still work after a user or role was deleted.
+
+import type { DeleteUserResponse } from '../../api/types'
+import { useT } from '../../i18n'
+import { Alert } from '../../ui/Notice'
+import { Scrolling, Table } from '../../ui/Table'
+
+export type Deleted = Pick<DeleteUserResponse, 'RemainingAccess' | 'RemainingAccessCount'>
+
+export function Remaining({ deleted }: { deleted: Deleted }) {
+  const t = useT()
+  const { RemainingAccess: listed, RemainingAccessCount: count } = deleted
+  if (!listed) return <Alert theme="warning" role="alert" message={t('remaining.unknown')} />
+  if (!count) return null
+  const unlisted = count - listed.length
+  return (
+    <div className="stack">
+      <Alert theme="warning" role="alert" message={t('remaining.hint')} />
+      {listed.length > 0 && (
+        <Scrolling label={t('remaining.title')}>
+          <Table
+            rows={listed}
+            id={(row) => [row.Type, row.InstanceId, row.Name, row.Grantee].join('/')}
+            columns={[
+              {
+                title: t('remaining.type'),
+                cell: (row) => t(row.Type === 'certificate' ? 'remaining.certificate' : 'remaining.share'),
+              },
+              { title: t('nav.region'), cell: (row) => row.Region },
+              { title: t('column.instance'), className: 'mono', cell: (row) => row.InstanceId },
+              { title: t('remaining.name'), className: 'mono wrap', cell: (row) => row.Name },
+              { title: t('remaining.grantee'), cell: (row) => row.Grantee || '–' },
+              { title: t('remaining.grantedBy'), cell: (row) => row.GrantedBy ?? t('remaining.notRecorded') },
+            ]}
+          />
+        </Scrolling>
+      )}
+      {unlisted > 0 && <p className="quiet">{t('remaining.unlisted', { count: unlisted })}</p>}
+    </div>
+  )
+}
