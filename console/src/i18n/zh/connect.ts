@@ -36,6 +36,7 @@ export const connect: Record<keyof typeof en, string> = {
   'certificates.days': '有效期（天）',
   'certificates.serial': '序列号',
   'certificates.issuedAt': '签发时间',
+  'certificates.issuedBy': '签发人',
   'certificates.expires': '到期时间',
   'certificates.revoke': '吊销',
   'certificates.revokeOf': '吊销证书 {name}',

@@ -78,6 +78,7 @@ function CertificateTable({ certificates, onRevoke }: TableProps) {
           { title: t('certificates.serial'), className: 'mono wrap', cell: (row) => row.SerialNumber },
           { title: t('column.state'), cell: (row) => <Status of="certificate" value={row.State} /> },
           { title: t('certificates.issuedAt'), cell: (row) => <Time at={row.IssuedAt} /> },
+          { title: t('certificates.issuedBy'), cell: (row) => row.IssuedBy ?? '–' },
           { title: t('certificates.expires'), cell: (row) => <Time at={row.ExpiresAt} /> },
         ]}
         actions={(row) =>
