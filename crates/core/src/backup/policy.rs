@@ -66,12 +66,26 @@ impl Policy {
     /// The first slot. Instances that were made together do not meet there: each policy of each has a place of its
     /// own within the interval, or the first hour of a longer one. `born` is the instance's creation.
     pub fn first_slot(&self, instance: &InstanceId, born: Timestamp) -> Timestamp {
+        later(self.created_at.unwrap_or(born), self.jitter(instance))
+    }
+
+    /// Replaces the settings. A new interval counts from the last run. On the old grid, each change of the interval could
+    /// make a run due at once, and repeated changes would push older backups out of retention.
+    pub fn set_settings(&mut self, instance: &InstanceId, settings: BackupSettings) {
+        let is_rescheduled = settings.interval_seconds != self.settings.interval_seconds;
+        self.settings = settings;
+        if let Some(last) = self.last_slot.filter(|_| is_rescheduled) {
+            self.created_at = Some(later(last, -self.jitter(instance)));
+        }
+    }
+
+    /// Seconds from the start of the grid to the first slot.
+    fn jitter(&self, instance: &InstanceId) -> i64 {
         let spread = self.settings.interval_seconds.clamp(1, SPREAD_SECONDS);
         let text = instance.as_str().bytes().chain([0]).chain(self.name.bytes());
         let hash = text.fold(0xcbf2_9ce4_8422_2325_u64, |h, b| (h ^ u64::from(b)).wrapping_mul(0x0100_0000_01b3));
         // The low bits of this hash follow the last bytes too closely.
-        let jitter = (hash >> 17) % spread;
-        later(self.created_at.unwrap_or(born), i64::try_from(jitter).unwrap_or_default())
+        i64::try_from((hash >> 17) % spread).unwrap_or_default()
     }
 
     /// The last slot that has come; `None` before the first.
@@ -125,6 +139,19 @@ mod tests {
         assert_eq!(policy.slot_before(&id, at(0), at(first + 1799)), Some(at(first + 1200)));
         assert_eq!(policy.next_slot(&id, at(0), at(first - 1)), at(first));
         assert_eq!(policy.next_slot(&id, at(0), at(first)), at(first + 600));
+    }
+
+    #[test]
+    fn new_interval_counts_from_the_last_run() {
+        let (mut policy, id) = (policy("p", 600, 3), id("etcd-abcd1234"));
+        let last = policy.first_slot(&id, at(0)).as_second() + 6000;
+        policy.last_slot = Some(at(last));
+        for interval_seconds in [601, 602, 7200, 300] {
+            policy.set_settings(&id, BackupSettings { interval_seconds, ..policy.settings.clone() });
+            let next = last + policy.interval();
+            assert_eq!(policy.due(&id, at(0), at(next - 1)), None);
+            assert_eq!(policy.due(&id, at(0), at(next)), Some(at(next)));
+        }
     }
 
     #[test]

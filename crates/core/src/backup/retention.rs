@@ -28,12 +28,19 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
     let mut kept: BTreeSet<&str> = BTreeSet::new();
     kept.extend(done().find(|snapshot| snapshot.is_good()).map(name));
     kept.extend(done().find(|snapshot| snapshot.is_verified()).map(name));
+    // Asking for a test clears the last result, which may be the only reason why the snapshot was kept.
+    kept.extend(done().filter(|snapshot| snapshot.test_wanted).map(name));
     for policy in policies {
         keep(policy, done().filter(|snapshot| snapshot.policy() == Some(&policy.name)), &mut kept);
     }
     let is_before_upgrade = |snapshot: &&Snapshot| matches!(snapshot.origin, Origin::BeforeUpgrade { .. });
     let is_before_restore = |snapshot: &&Snapshot| matches!(snapshot.origin, Origin::BeforeRestore { .. });
     kept.extend(done().filter(is_before_upgrade).take(KEPT_BEFORE_CHANGES).map(name));
+    // Upgrades that were cancelled must not push out the last snapshot of an earlier version.
+    let mut versions = BTreeSet::new();
+    let is_last_of_version =
+        |snapshot: &&'a Snapshot| versions.insert(snapshot.contents.as_ref().map(|all| &all.version));
+    kept.extend(done().filter(is_before_upgrade).filter(is_last_of_version).take(KEPT_BEFORE_CHANGES).map(name));
     kept.extend(done().filter(is_before_restore).take(KEPT_BEFORE_CHANGES).map(name));
     let failed = |snapshot: &&&Snapshot| snapshot.state == SnapshotState::Failed;
     kept.extend(all.iter().filter(failed).take(KEPT_FAILED).map(|snapshot| name(snapshot)));
@@ -47,6 +54,18 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
         all.into_iter().filter(|s| !s.is_open() && is_ours(s) && !kept.contains(s.name.as_str())).collect();
     surplus.reverse();
     surplus
+}
+
+/// Whether `after` may delete a backup sooner than `before` would: one of its rules keeps fewer backups, or covers less time.
+/// A shorter interval counts, because new backups then replace the old ones faster.
+pub fn is_shortened(before: &Policy, after: &Policy) -> bool {
+    let rules = |policy: &Policy| {
+        let tiers = &policy.tiers;
+        [(policy.settings.max_count, 0), (tiers.hourly, HOUR), (tiers.daily, DAY), (tiers.weekly, WEEK)]
+            .map(|(count, period)| (count, i64::from(count).saturating_mul(policy.interval().max(period))))
+    };
+    let mut pairs = rules(before).into_iter().zip(rules(after));
+    pairs.any(|((old_count, old_span), (new_count, new_span))| new_count < old_count || new_span < old_span)
 }
 
 /// Whether it is unknown if the snapshot restores: it cannot be read, or it failed a test that is about to be repeated.
@@ -84,6 +103,7 @@ mod tests {
 
     use super::*;
     use crate::{
+        EtcdVersion,
         backup::{
             Finding, RestoreTestReport, Tiers, TroubleKind,
             testing::{manual, policy, taken},
@@ -155,6 +175,50 @@ mod tests {
         let last = monday + (3 * 7 * 48 - 1) * 1800;
         // The end of the second week, the end of the day before, and the newest of the last three hours.
         assert_eq!(kept, [monday + 14 * DAY - 1800, last - DAY, last - 2 * HOUR, last - HOUR, last]);
+    }
+
+    #[test]
+    fn snapshot_is_kept_until_its_requested_test_has_run() {
+        let mut all = vec![taken("p", 100), taken("p", 200)];
+        all[0].test_wanted = true;
+        assert!(surplus(&[policy("p", 100, 1)], &all).is_empty());
+        all[0].test_wanted = false;
+        assert_eq!(names(&surplus(&[policy("p", 100, 1)], &all)), ["p-100"]);
+    }
+
+    #[test]
+    fn cancelled_upgrades_do_not_displace_an_earlier_version() {
+        let origin = Origin::BeforeUpgrade { version: EtcdVersion::new(3, 6, 5) };
+        let mut all: Vec<Snapshot> = (1..=8).map(|n| Snapshot { origin: origin.clone(), ..taken("u", n) }).collect();
+        all[0].contents.as_mut().expect("it was taken").version = EtcdVersion::new(3, 4, 23);
+        assert_eq!(names(&surplus(&[], &all)), ["u-2", "u-3"]);
+    }
+
+    #[test]
+    fn retention_is_shortened_by_a_lower_count_or_span() {
+        let before = policy("p", 3600, 24);
+        for (interval, count, shortened) in [
+            (3600, 24, false),
+            (3600, 25, false),
+            (7200, 24, false),
+            (1800, 48, false),
+            (1800, 47, true),
+            (86_400, 23, true),
+        ] {
+            assert_eq!(is_shortened(&before, &policy("p", interval, count)), shortened, "{interval} s, {count}");
+        }
+    }
+
+    #[test]
+    fn each_tier_counts_towards_shortened_retention() {
+        let with = |hourly, daily, weekly| Policy { tiers: Tiers { hourly, daily, weekly }, ..policy("p", 3600, 1) };
+        assert!(!is_shortened(&with(2, 2, 2), &with(2, 3, 2)));
+        for after in [with(1, 9, 9), with(9, 1, 9), with(9, 9, 1)] {
+            assert!(is_shortened(&with(2, 2, 2), &after));
+        }
+        // With one backup a day, 24 hourly backups cover 24 days.
+        let daily = Policy { settings: policy("p", 86_400, 1).settings, ..with(24, 0, 0) };
+        assert!(is_shortened(&daily, &Policy { settings: policy("p", 3600, 24).settings, ..with(24, 0, 0) }));
     }
 
     #[test]
