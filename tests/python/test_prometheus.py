@@ -247,6 +247,17 @@ jobs_dir = "{jobs}"
         Elsewhere.ready, Elsewhere.targets, Elsewhere.reloads = True, [], 0
 
 
+def test_password_in_an_external_url_is_not_shown(own_server, tmp_path):
+    server = own_server
+    server.stop()
+    with running_elsewhere(server, tmp_path / "jobs"):
+        server.config.write_text(server.config.read_text().replace('url = "http://', 'url = "http://admin:hunter2@'))
+        server.start()
+        api = Sdk(server)
+        until("it is seen to serve", lambda: described(api, ELSEWHERE)["Status"] == "running", 30)
+        assert described(api, ELSEWHERE)["Url"].startswith("http://127.0.0.1:")
+
+
 def test_one_that_runs_elsewhere_is_attached_where_it_is_healthy_and_given_its_jobs_as_files(own_server, version, tmp_path):
     server, jobs = own_server, tmp_path / "jobs"
     server.stop()

@@ -21,7 +21,7 @@ pub fn catalogue(settings: &Settings) -> Result<PrometheusCatalogue> {
     Ok(PrometheusCatalogue {
         can_run: settings.prometheus.program()?.is_some(),
         grafana: settings.grafana.program().is_some(),
-        external: external.into_iter().map(|(id, external)| (id, external.url)).collect(),
+        external: external.into_iter().map(|(id, external)| (id, cetcd_http::redact(&external.url))).collect(),
     })
 }
 
