@@ -6,7 +6,7 @@
 use std::fmt;
 
 use crate::format::Format;
-use crate::{Class, Code, Product, Record, Target};
+use crate::{Class, Code, DeclaredEffect, Product, Record, Target};
 
 /// How many elements a list may have where its declaration says nothing else.
 pub const DEFAULT_MAX_ITEMS: usize = 100;
@@ -354,6 +354,8 @@ pub struct ActionInfo {
     pub class: Class,
     /// What it is done to.
     pub target: Target,
+    /// The effects that take the permissions of other actions.
+    pub effects: &'static [DeclaredEffect],
     /// What it does.
     pub doc: &'static str,
     /// The document's group.

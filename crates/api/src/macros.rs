@@ -93,6 +93,7 @@ macro_rules! structure {
 
 /// Declares an action: its key type, request, response and table. `changes` or `reads` says which it does, `access` its
 /// [`Class`](crate::Class) and [`Target`](crate::Target); its [`Product`](crate::Product) is `Cetcd` unless it says another.
+/// `effects` lists each [`Effect`](crate::Effect) with the parameters that can cause it.
 macro_rules! action {
     (@product) => { $crate::Product::Cetcd };
     (@product $product:ident) => { $crate::Product::$product };
@@ -103,6 +104,7 @@ macro_rules! action {
         $effect:ident $name:ident in $group:literal {
             $(product: $product:ident,)?
             access: $class:ident on $target:ident $(($parameter:literal))?,
+            $(effects: [$($caused:ident $(by [$($cause:literal),+ $(,)?])?),+ $(,)?],)?
             $(aliases: [$($alias:literal),+],)?
             $(extension: $extension:literal,)?
             errors: [$($code:ident),* $(,)?],
@@ -137,6 +139,9 @@ macro_rules! action {
                 product: action!(@product $($product)?),
                 class: $crate::Class::$class,
                 target: $crate::Target::$target $(($parameter))?,
+                effects: &[$($(
+                    $crate::DeclaredEffect { effect: $crate::Effect::$caused, parameters: &[$($($cause),+)?] }
+                ),+)?],
                 region_required: matches!(action!(@product $($product)?), $crate::Product::Cetcd),
                 changes: action!(@changes $effect),
                 extension: false $(|| $extension)?,

@@ -2,7 +2,7 @@
 
 use serde_json::{Map, Value, json};
 
-use crate::{ActionInfo, Class, Code, FieldInfo, Language, Product, REGIONS, StructInfo, WireType};
+use crate::{ActionInfo, Class, Code, DeclaredEffect, FieldInfo, Language, Product, REGIONS, StructInfo, WireType};
 
 /// The document of a service: requests, responses and structures under `$defs`, actions under `x-actions`.
 ///
@@ -63,12 +63,14 @@ fn action(info: &ActionInfo, request: &str, response: &str) -> Value {
         Class::Secret => "secret",
         Class::Destroy => "destroy",
     };
+    let effect = |DeclaredEffect { effect, parameters }: &DeclaredEffect| json!({ "description": effect.text[0], "parameters": parameters, "needs": effect.needs, "blocked-by": effect.blocked_by });
     json!({
         "description": info.doc,
         "x-aliases": info.aliases,
         "x-group": info.group,
         "x-changes": info.changes,
         "x-class": class,
+        "x-effects": info.effects.iter().map(effect).collect::<Vec<_>>(),
         "x-extension": info.extension,
         "x-region-required": info.region_required,
         "x-requests-per-second": info.rate_limit,

@@ -52,7 +52,7 @@ pub fn presets() -> Vec<Preset> {
         Preset {
             id: 103,
             name: "QcloudCetcdOperatorAccess",
-            description: "View and change etcd instances. No deletion and no access to credentials.",
+            description: "View and change etcd instances. No access to data or credentials, and no deletion of instances or backups.",
             document: of(&[Class::Read, Class::Write]),
         },
     ]

@@ -3,10 +3,13 @@
 //! Every action declares its [`Target`]. Between the decoding of a request and its handler [`admit`] decides on the
 //! resource that the request names. Where it names none (a list, a task), the handler decides for each resource that it
 //! comes to, by [`Context::may`] or [`Context::require`]: the same decision by the same policies.
+//!
+//! An action also declares its [`Effect`]s. Those that every request has are decided here with the action. The others
+//! depend on stored state, so the code that writes the change calls [`Context::require_effect`].
 
 use std::sync::Arc;
 
-use cetcd_api::{ActionInfo, Code, Error, Target};
+use cetcd_api::{ActionInfo, Code, Effect, Error, Target};
 use cetcd_core::PrometheusId;
 use cetcd_identity::{Because, Decision, Facts, Named, Request, Resource, decide, decide_any};
 use jiff::Timestamp;
@@ -75,14 +78,44 @@ impl Limited {
     /// Everything that limits the caller has to allow it.
     fn weigh(&self, decide: impl Fn(&[Arc<Named>]) -> Decision) -> Decision {
         let mut decision = Decision::Allowed(Because::Root);
-        let session = self.session.as_ref().and_then(|session| session.policy.as_ref()).map(std::slice::from_ref);
-        for policies in self.policies.as_deref().into_iter().chain(session) {
+        for policies in self.limits() {
             decision = decide(policies);
             if !decision.is_allowed() {
                 break;
             }
         }
         decision
+    }
+
+    /// The user's policies, then the session's.
+    fn limits(&self) -> impl Iterator<Item = &[Arc<Named>]> {
+        let session = self.session.as_ref().and_then(|session| session.policy.as_ref()).map(std::slice::from_ref);
+        self.policies.as_deref().into_iter().chain(session)
+    }
+}
+
+/// A permission that an effect takes and the caller lacks.
+struct Lacking {
+    effect: &'static Effect,
+    permission: &'static str,
+    because: Because,
+}
+
+impl Lacking {
+    fn refusal(&self, action: &ActionInfo, resource: &Resource) -> Error {
+        let (service, name, permission) = (action.product.name(), action.name, self.permission);
+        let [english, chinese] = self.effect.text;
+        Error::new(
+            refusal_code(action),
+            format!(
+                "This `{service}:{name}` request {english}. You are not authorized to perform `{service}:{permission}` on `{resource}`: {}.",
+                self.because.english()
+            ),
+            format!(
+                "此 `{service}:{name}` 请求{chinese}。您没有权限执行 `{service}:{permission}`，资源 `{resource}`：{}。",
+                self.because.chinese()
+            ),
+        )
     }
 }
 
@@ -132,13 +165,40 @@ impl Context {
         self.require_action(limited.action, resource)
     }
 
-    /// Requires permission for `action` on `resource`. A request needs this if a parameter does the work of another action.
+    /// Requires permission for `action` on `resource`.
     pub(crate) fn require_action(&self, action: &'static ActionInfo, resource: &Resource) -> Result<(), Error> {
         let Some(limited) = &self.access.0 else { return Ok(()) };
         match limited.weigh(|policies| decide(policies, &self.asked(action), resource)) {
             Decision::Allowed(_) => Ok(()),
             Decision::Denied(because) => Err(refusal(action, Some(resource), &because)),
         }
+    }
+
+    /// Requires the permissions that `effect` takes on `resource`. The request's action must declare the effect.
+    pub(crate) fn require_effect(&self, effect: &'static Effect, resource: &Resource) -> Result<(), Error> {
+        let Some(limited) = &self.access.0 else { return Ok(()) };
+        self.lacking(effect, resource).map_or(Ok(()), |lacking| Err(lacking.refusal(limited.action, resource)))
+    }
+
+    /// The first permission that the caller lacks for `effect` on `resource`.
+    fn lacking(&self, effect: &'static Effect, resource: &Resource) -> Option<Lacking> {
+        let limited = self.access.0.as_ref()?;
+        effect.needs.iter().chain(effect.blocked_by).find_map(|&permission| {
+            let asked = Request { action: permission, ..self.asked(limited.action) };
+            let needs_allow = effect.needs.contains(&permission);
+            limited.limits().find_map(|policies| match decide(policies, &asked, resource) {
+                Decision::Denied(because) if needs_allow || because != Because::Nothing => {
+                    Some(Lacking { effect, permission, because })
+                }
+                Decision::Denied(_) | Decision::Allowed(_) => None,
+            })
+        })
+    }
+
+    /// The first permission that the caller lacks for the effects that every request of the action has.
+    fn always_lacking(&self, resource: &Resource) -> Option<Lacking> {
+        let effects = self.access.0.as_ref()?.action.effects.iter();
+        effects.filter(|one| one.parameters.is_empty()).find_map(|one| self.lacking(one.effect, resource))
     }
 
     /// The decision about a request that names the resource `id`, and the resource itself: `None` where it is about no
@@ -157,7 +217,8 @@ impl Context {
             (Target::Account, _) => Resource::everything(action.product.name(), &self.region, &self.account),
         };
         let decision = limited.weigh(|policies| decide(policies, &asked, &resource));
-        (Some(resource), decision)
+        let lacking = self.always_lacking(&resource).filter(|_| decision.is_allowed());
+        (Some(resource), lacking.map_or(decision, |lacking| Decision::Denied(lacking.because)))
     }
 
     /// The same about a request with these parameters, of which one may name the resource.
@@ -194,13 +255,25 @@ pub(crate) fn admit(context: &Context, request: &impl Serialize) -> Result<(), E
     let parameters = serde_json::to_value(request).unwrap_or_default();
     match context.decision_about(&parameters) {
         (_, Decision::Allowed(_)) => Ok(()),
-        (resource, Decision::Denied(because)) => Err(refusal(action, resource.as_ref(), &because)),
+        (None, Decision::Denied(because)) => Err(refusal(action, None, &because)),
+        (Some(resource), Decision::Denied(because)) => {
+            // The effect is the explanation only if the action itself is allowed.
+            let lacking = context.always_lacking(&resource).filter(|_| context.may(&resource));
+            Err(match lacking {
+                Some(lacking) => lacking.refusal(action, &resource),
+                None => refusal(action, Some(&resource), &because),
+            })
+        }
     }
 }
 
-fn refusal(action: &ActionInfo, resource: Option<&Resource>, because: &Because) -> Error {
+fn refusal_code(action: &ActionInfo) -> Code {
     let cam = Code::UnauthorizedOperationCamNoAuth;
-    let code = if action.error_codes.contains(&cam) { cam } else { Code::AuthFailureUnauthorizedOperation };
+    if action.error_codes.contains(&cam) { cam } else { Code::AuthFailureUnauthorizedOperation }
+}
+
+fn refusal(action: &ActionInfo, resource: Option<&Resource>, because: &Because) -> Error {
+    let code = refusal_code(action);
     let (service, name) = (action.product.name(), action.name);
     let on = |word: &str| resource.map(|resource| format!("{word}`{resource}`")).unwrap_or_default();
     Error::new(

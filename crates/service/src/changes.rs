@@ -3,5 +3,6 @@
 pub(crate) mod admission;
 pub(crate) mod commit;
 pub(crate) mod converge;
+pub(crate) mod effects;
 pub(crate) mod ownership;
 pub(crate) mod queue;

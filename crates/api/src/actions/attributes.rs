@@ -10,6 +10,7 @@ action! {
     /// Changes the attributes of an instance. Omitted parameters are not changed.
     changes ModifyEtcdAttribute in "etcd" {
         access: Write on Instance("InstanceId"),
+        effects: [SETS_ROOT_PASSWORD by ["Password"], SCHEDULES_BACKUP_DELETION by ["EnableDeleteCos"]],
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
         request: ModifyEtcdAttributeRequest {
             /// ID of the instance.
@@ -41,6 +42,7 @@ action! {
     /// can then read and write every key. Users and roles are kept.
     changes DisableEtcdAuth in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DisableEtcdAuthRequest {
@@ -57,6 +59,14 @@ action! {
     /// Changes the configuration of an instance. Omitted parameters are not changed.
     changes ModifyEtcdConfiguration in "etcd" {
         access: Write on Instance("InstanceId"),
+        effects: [
+            SCHEDULES_EXPIRY by ["ChargeType", "PrepaidConfig"],
+            SETS_GRAFANA_PASSWORD by ["MonitorSettings.PrometheusCreationParam"],
+            USES_PROMETHEUS by ["MonitorSettings.ExistedPrometheusInstanceId"],
+            EXPOSES_METRICS by ["MonitorSettings"],
+            SHORTENS_HISTORY by ["AutoCompactionSettings"],
+            RESIZES by ["InstanceConfig.Size"],
+        ],
         errors: [
             InternalErrorDbRecordNotFound, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
             ResourceUnavailable, ResourceUnavailablePrometheusStatusError, UnsupportedOperation,
@@ -86,6 +96,7 @@ action! {
     /// are not changed. If a change requires it, the members get a rolling restart.
     changes ModifyEtcdSettings in "etcd" {
         access: Write on Instance("InstanceId"),
+        effects: [ENABLES_UPGRADES by ["AutoUpgrade"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterParam, OperationDenied, ResourceNotFound],
         request: ModifyEtcdSettingsRequest {

@@ -96,6 +96,7 @@ action! {
     /// Restores that have already started continue.
     changes ShareEtcdSnapshot in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [SHARES_DATA by ["AccountIds"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: ShareEtcdSnapshotRequest {
@@ -156,6 +157,7 @@ action! {
     /// test. Omitted parameters are not changed.
     changes ModifyEtcdSnapshotRetention in "etcd" {
         access: Write on Instance("InstanceId"),
+        effects: [SHORTENS_RETENTION by ["KeepHourly", "KeepDaily", "KeepWeekly"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: ModifyEtcdSnapshotRetentionRequest {
@@ -184,6 +186,7 @@ action! {
     /// etcd version supports it, the revision is raised far above the previous one so that watchers notice the restore.
     changes RestoreEtcdSnapshot in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        effects: [COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"]],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, LimitExceededQuotaEtcdLimit, OperationDenied,

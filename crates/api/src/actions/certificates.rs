@@ -8,6 +8,7 @@ action! {
     /// certificate, and RotateEtcdCredentials invalidates all of them.
     changes IssueEtcdCertificate in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound],
         request: IssueEtcdCertificateRequest {

@@ -60,6 +60,7 @@ action! {
     /// ModifyEtcdAttribute.
     changes SetEtcdUser in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: SetEtcdUserRequest {
@@ -83,6 +84,7 @@ action! {
     /// Creates an etcd role or replaces its permissions. The root role has full access and cannot be changed.
     changes SetEtcdRole in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound, ResourceUnavailable,

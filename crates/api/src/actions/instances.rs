@@ -11,6 +11,11 @@ action! {
     /// progress.
     changes CreateEtcdInstance in "etcd" {
         access: Write on NewInstance,
+        effects: [
+            OPENS_PUBLIC_ADDRESS by ["AllowedNetworks"],
+            SETS_GRAFANA_PASSWORD by ["AdvancedSettings.MonitorSettings.PrometheusCreationParam"],
+            USES_PROMETHEUS by ["AdvancedSettings.MonitorSettings.ExistedPrometheusInstanceId"],
+        ],
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, LimitExceededQuotaEtcdLimit, OperationDenied,
             ResourceNotFound, ResourceUnavailable, UnsupportedOperation,
@@ -127,6 +132,7 @@ action! {
     /// is refused while deletion protection is on.
     changes DeleteEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        effects: [DELETES_BACKUPS by ["InstanceId"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DeleteEtcdInstanceRequest {

@@ -7,6 +7,7 @@ action! {
     /// its value. Requires the server setting `console.keys` to be `read` or `write`.
     reads DescribeEtcdKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterValue, ResourceNotFound, ResourceUnavailable,
@@ -46,6 +47,7 @@ action! {
     /// `console.keys` to be `write`.
     changes SetEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInUse, ResourceNotFound,
@@ -71,6 +73,7 @@ action! {
     /// Deletes a key if it has not changed since you read it. Requires the server setting `console.keys` to be `write`.
     changes DeleteEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInUse, ResourceNotFound,
@@ -95,6 +98,7 @@ action! {
     /// `console.keys` to be `read` or `write`.
     reads DescribeEtcdLeases in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS, LISTS_KEYS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable, UnauthorizedOperation],
         request: DescribeEtcdLeasesRequest {
@@ -121,6 +125,7 @@ action! {
     /// server setting `console.keys` to be `write`.
     changes RevokeEtcdLease in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS, DELETES_KEYS],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound,

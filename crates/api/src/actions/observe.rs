@@ -90,6 +90,14 @@ action! {
     /// delete an instance or rotate its CA cannot be cancelled.
     changes CancelEtcdTask in "etcd" {
         access: Write on Each,
+        effects: [
+            SETS_ROOT_PASSWORD by ["TaskID"],
+            LEAVES_AUTH_OFF by ["TaskID"],
+            OPENS_PUBLIC_ADDRESS by ["TaskID"],
+            EXPOSES_METRICS by ["TaskID"],
+            SHORTENS_HISTORY by ["TaskID"],
+            RESIZES by ["TaskID"],
+        ],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: CancelEtcdTaskRequest {

@@ -28,6 +28,7 @@ action! {
     /// Returns the URL and login credentials of a Prometheus instance. Not available for an external Prometheus.
     reads DescribeEtcdPrometheusAccess in "etcd" {
         access: Secret on Prometheus("PrometheusId"),
+        effects: [EXPOSES_METRICS by ["PrometheusId"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable, UnsupportedOperation],
         request: DescribeEtcdPrometheusAccessRequest {

@@ -48,6 +48,7 @@ action! {
     /// Creates a backup policy, which takes snapshots of an instance on a schedule.
     changes CreateEtcdSnapshotPolicy in "etcd" {
         access: Write on Instance("InstanceId"),
+        effects: [ADOPTS_BACKUPS by ["SnapshotPolicyName"]],
         errors: [
             FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
             UnsupportedOperation,
@@ -91,6 +92,7 @@ action! {
     /// Changes a backup policy.
     changes ModifyEtcdSnapshotPolicy in "etcd" {
         access: Write on Instance("InstanceId"),
+        effects: [SHORTENS_RETENTION by ["BackupSettings.MaxBackupCount", "BackupSettings.BackupInterval"]],
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
         request: ModifyEtcdSnapshotPolicyRequest {
             /// ID of the instance.

@@ -7,6 +7,7 @@ action! {
     changes AddUser in "user" {
         product: Cam,
         access: Write on Account,
+        effects: [CREATES_KEY_PAIR by ["UseApi"]],
         errors: [LimitExceeded, ResourceInUse],
         request: AddUserRequest {
             /// Name of the user, 1 to 64 characters. Must be unique in the account.

@@ -47,6 +47,7 @@ impl Charging {
         if prices.currency.is_empty() && prices.are_any() {
             bail!("`charging.prices` needs a `currency`, such as CNY");
         }
-        Ok(Charges { prices, keep: SignedDuration::from_hours(i64::from(self.keep_days) * 24) })
+        let keep = SignedDuration::from_hours(i64::from(self.keep_days) * 24);
+        Ok(Charges { prices, keep, deletes_expired: self.on_expiry == OnExpiry::Isolate })
     }
 }

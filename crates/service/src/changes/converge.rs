@@ -64,6 +64,7 @@ impl Service {
         if wanted == current.value {
             return Ok(true);
         }
+        self.authorize_change(context, &gate.instance, &wanted)?;
         crate::changes::ownership::require_owner(context, &gate.instance.spec, &wanted.spec)?;
         self.require_runtime(Some(&gate.instance.spec), &wanted.spec)?;
         let mut txn = if wanted.spec.is_same_but_for_meta(&current.value.spec) {

@@ -13,7 +13,7 @@ use crate::Dispatch;
 /// and everything with one instance. It is reviewed by hand: an action that is declared otherwise fails the test, and so does one that is not here.
 const TABLE: &str = include_str!("access.txt");
 
-fn with(info: &'static ActionInfo, policies: &[(&str, &str)]) -> Context {
+pub fn with(info: &'static ActionInfo, policies: &[(&str, &str)]) -> Context {
     let named = |(name, document): &(&str, &str)| Arc::new(Named::new(*name, Some(Policy::parse(document).unwrap())));
     let access = Access::by(info, policies.iter().map(named).collect());
     Context { user: "100000000011".into(), access, ..context() }
@@ -50,7 +50,7 @@ pub async fn call_with(
     Ok(serde_json::from_slice(&answer).unwrap())
 }
 
-fn is_refusal<T>(answer: &Result<T, Error>) -> bool {
+pub fn is_refusal<T>(answer: &Result<T, Error>) -> bool {
     let codes = [Code::AuthFailureUnauthorizedOperation, Code::UnauthorizedOperationCamNoAuth];
     answer.as_ref().is_err_and(|error| codes.contains(&error.code()))
 }

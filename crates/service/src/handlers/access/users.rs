@@ -1,7 +1,7 @@
 //! Sub-users.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error, Product,
     actions::{
         AddUser, AddUserRequest, AddUserResponse, DeleteUser, DeleteUserRequest, DeleteUserResponse, GetUser,
         GetUserRequest, GetUserResponse, ListUsers, ListUsersRequest, ListUsersResponse, UpdateUser, UpdateUserRequest,
@@ -9,6 +9,7 @@ use cetcd_api::{
     },
     structures::SubAccountInfo,
 };
+use cetcd_identity::Resource;
 use secrecy::ExposeSecret;
 
 use super::{refusal, time, uin};
@@ -20,6 +21,10 @@ use crate::{Context, Handler, Service};
 
 impl Handler<AddUser> for Service {
     async fn handle(&self, context: &Context, request: AddUserRequest) -> Result<AddUserResponse, Error> {
+        if request.use_api == Some(1) {
+            let everything = Resource::everything(Product::Cam.name(), &context.region, &context.account);
+            context.require_effect(Effect::CREATES_KEY_PAIR, &everything)?;
+        }
         let (account, remark) = (&context.account, request.remark.unwrap_or_default());
         let made =
             users::create_user(self.records(), self.entropy.as_ref(), account, &request.name, &remark, context.now)

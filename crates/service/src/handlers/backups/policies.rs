@@ -1,7 +1,7 @@
 //! Snapshot policies: when backups are taken and what is kept. The controller follows them.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{
         CreateEtcdSnapshotPolicy, CreateEtcdSnapshotPolicyRequest, CreateEtcdSnapshotPolicyResponse,
         DeleteEtcdSnapshotPolicy, DeleteEtcdSnapshotPolicyRequest, DeleteEtcdSnapshotPolicyResponse,
@@ -11,7 +11,11 @@ use cetcd_api::{
     },
     structures::{EtcdBackupSettings, EtcdSnapshotPolicy},
 };
-use cetcd_core::{Instance, InstanceId, backup::Policy, instance::BackupSettings};
+use cetcd_core::{
+    Instance, InstanceId,
+    backup::{Policy, retention},
+    instance::BackupSettings,
+};
 use cetcd_store::{
     Compare, Op, Txn,
     records::{self, Record},
@@ -51,6 +55,9 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
                     format!("实例 `{id}` 的快照策略已达 {MOST_POLICIES} 个的上限，请先删除一个。"),
                 ));
             }
+            if self.view.snapshots_of(id).iter().any(|one| one.is_stored() && one.policy() == Some(name.as_str())) {
+                context.require_effect(Effect::ADOPTS_BACKUPS, &context.instance(id.as_str()))?;
+            }
             let policy = Policy::new(name.clone(), settings.clone(), context.now);
             let mut changes = vec![records::put_policy(id, &policy)];
             changes.extend(password.as_ref().map(|password| self.put_password(id, &name, password)));
@@ -75,7 +82,8 @@ impl Handler<ModifyEtcdSnapshotPolicy> for Service {
             let id = &instance.id;
             let present = present.ok_or_else(|| not_found(id, &name))?;
             let mut policy = present.clone();
-            policy.settings = merged(&present.settings, &wanted);
+            policy.set_settings(id, merged(&present.settings, &wanted));
+            authorize_retention(context, id, present, &policy)?;
             let mut changes = Vec::new();
             if policy != *present {
                 changes.push(records::put_policy(id, &policy));
@@ -113,6 +121,7 @@ impl Handler<ModifyEtcdSnapshotRetention> for Service {
                 // The declaration keeps them within 1000.
                 *field = wanted.and_then(|wanted| u32::try_from(wanted).ok()).unwrap_or(*field);
             }
+            authorize_retention(context, &instance.id, present, &policy)?;
             Ok(if policy == *present { Vec::new() } else { vec![records::put_policy(&instance.id, &policy)] })
         })
         .await?;
@@ -188,6 +197,13 @@ impl Service {
     fn put_password(&self, id: &InstanceId, policy: &str, password: &Zeroizing<String>) -> Op {
         records::put_secret(&self.sealer, &records::policy_password_key(id, policy), password.as_bytes())
     }
+}
+
+fn authorize_retention(context: &Context, id: &InstanceId, before: &Policy, after: &Policy) -> Result<(), Error> {
+    if retention::is_shortened(before, after) {
+        context.require_effect(Effect::SHORTENS_RETENTION, &context.instance(id.as_str()))?;
+    }
+    Ok(())
 }
 
 /// The settings with what is named anew. An empty text takes away what it names.

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest, RestoreEtcdSnapshotResponse},
     structures::EtcdRestoreTarget,
 };
@@ -40,6 +40,10 @@ impl Handler<RestoreEtcdSnapshot> for Service {
     ) -> Result<RestoreEtcdSnapshotResponse, Error> {
         let source =
             InstanceId::parse(&request.instance_id).ok_or_else(|| Error::instance_not_found(&request.instance_id))?;
+        if request.new_instance.is_some() {
+            // The copy gets a new ID, so no statement about the source will apply to it.
+            context.require_effect(Effect::COPIES_DATA, &context.instance(source.as_str()))?;
+        }
         let name = &request.snapshot_name;
         let snapshot = self.permitted(context, &source, name)?;
         if request.new_instance.is_none() && snapshot.account != *context.account {
@@ -170,6 +174,7 @@ impl Service {
         }
         let there = Context { region: region.into(), ..context.clone() };
         there.require(&there.instance("*"))?;
+        there.require_effect(Effect::CREATES_INSTANCE, &there.instance("*"))?;
         let like = self.original(context, &restore.source, contents);
         let spec = self.spec_of(&there, target, contents, like, restore)?;
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.

@@ -1,7 +1,7 @@
 //! Snapshots: asking for one, listing those that are there, removing one, proving one anew. The controller does it.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{
         CreateEtcdSnapshot, CreateEtcdSnapshotRequest, CreateEtcdSnapshotResponse, DeleteEtcdSnapshot,
         DeleteEtcdSnapshotRequest, DeleteEtcdSnapshotResponse, DescribeEtcdSnapshots, DescribeEtcdSnapshotsRequest,
@@ -131,6 +131,9 @@ impl Handler<ShareEtcdSnapshot> for Service {
         self.change_snapshot(context, &request.instance_id, &request.snapshot_name, |snapshot| {
             if snapshot.state != SnapshotState::Done {
                 return Err(not_taken(snapshot));
+            }
+            if request.account_ids.iter().any(|one| *one != snapshot.account && !snapshot.shared_with.contains(one)) {
+                context.require_effect(Effect::SHARES_DATA, &context.instance(&request.instance_id))?;
             }
             snapshot.shared_with = request.account_ids.iter().cloned().collect();
             snapshot.shared_with.remove(&snapshot.account);

@@ -23,6 +23,8 @@ pub struct Charging {
     pub prices: Prices,
     /// How long an instance stays that lets no client in since its lease has ended.
     pub keep: SignedDuration,
+    /// Whether an instance is isolated and later deleted when its prepaid period expires.
+    pub deletes_expired: bool,
 }
 
 /// What each unit costs an hour.

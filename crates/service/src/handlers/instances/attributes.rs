@@ -1,7 +1,7 @@
 //! ModifyEtcdAttribute: name, description, subnets, etcd's authentication and what becomes of the backups.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{
         DisableEtcdAuth, DisableEtcdAuthRequest, DisableEtcdAuthResponse, ModifyEtcdAttribute,
         ModifyEtcdAttributeRequest, ModifyEtcdAttributeResponse,
@@ -31,6 +31,10 @@ impl Handler<ModifyEtcdAttribute> for Service {
         context: &Context,
         request: ModifyEtcdAttributeRequest,
     ) -> Result<ModifyEtcdAttributeResponse, Error> {
+        if request.password.is_some() {
+            // Also if it is the current password. Otherwise the response would confirm a guess.
+            context.require_effect(Effect::SETS_ROOT_PASSWORD, &context.instance(&request.instance_id))?;
+        }
         let instance = self.visible(context, &request.instance_id)?;
         if request.password.as_ref().is_some_and(|password| password.len() > LONGEST_PASSWORD) {
             return Err(Error::wrong_value("[redacted]", "Password").expected(

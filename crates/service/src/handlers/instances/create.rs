@@ -1,8 +1,8 @@
 //! CreateEtcdInstance: accepts an instance. The controller makes it.
 
 use cetcd_api::{
-    Action, Code, Error,
-    actions::{CreateEtcdInstance, CreateEtcdInstanceRequest, CreateEtcdInstanceResponse, EnableEtcdInternet},
+    Code, Effect, Error,
+    actions::{CreateEtcdInstance, CreateEtcdInstanceRequest, CreateEtcdInstanceResponse},
 };
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId, Task,
@@ -109,7 +109,7 @@ impl Service {
     /// Accepts an instance. `kind` is the task that shows how far it is.
     pub(crate) async fn create(&self, context: &Context, wanted: &Wanted, kind: TaskKind) -> Result<InstanceId, Error> {
         if wanted.spec.cluster.internet.is_some() {
-            context.require_action(<EnableEtcdInternet as Action>::INFO, &context.instance("*"))?;
+            context.require_effect(Effect::OPENS_PUBLIC_ADDRESS, &context.instance("*"))?;
         }
         // A try fails where another creation of the account was quicker. Each of those takes a place, so after as
         // many failures as there are places the next try finds that none is left.

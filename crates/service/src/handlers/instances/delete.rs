@@ -1,7 +1,7 @@
 //! DeleteEtcdInstance: marks an instance for deletion; the controller takes it down.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{DeleteEtcdInstance, DeleteEtcdInstanceRequest, DeleteEtcdInstanceResponse},
 };
 use cetcd_core::{
@@ -36,6 +36,9 @@ impl Handler<DeleteEtcdInstance> for Service {
             let current = self.stored(context, &request.instance_id).await?;
             if current.value.spec.requests.deleting {
                 return Ok(Some(DeleteEtcdInstanceResponse {}));
+            }
+            if current.value.spec.meta.delete_backups {
+                context.require_effect(Effect::DELETES_BACKUPS, &context.instance(&request.instance_id))?;
             }
             if current.value.spec.meta.deletion_protection {
                 return Err(protected(&current.value));

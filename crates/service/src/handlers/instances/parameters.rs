@@ -146,7 +146,7 @@ pub(crate) fn auto_compaction(settings: EtcdAutoCompactionSettings) -> Result<Op
 }
 
 /// The length of `1h30m`, `90s` or `2` (hours).
-fn seconds(retention: &str) -> Option<u64> {
+pub(crate) fn seconds(retention: &str) -> Option<u64> {
     if let Ok(hours) = retention.parse::<u64>() {
         return hours.checked_mul(3600);
     }

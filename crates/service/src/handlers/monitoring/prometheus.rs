@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, sync::Arc};
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{
         DeleteEtcdPrometheus, DeleteEtcdPrometheusRequest, DeleteEtcdPrometheusResponse, DescribeEtcdPrometheus,
         DescribeEtcdPrometheusAccess, DescribeEtcdPrometheusAccessRequest, DescribeEtcdPrometheusAccessResponse,
@@ -37,7 +37,7 @@ pub struct PrometheusCatalogue {
     pub can_run: bool,
     /// Whether a Grafana is run beside each.
     pub grafana: bool,
-    /// Those that run elsewhere, by ID, with the URL of each.
+    /// Those that run elsewhere, by ID, with the URL of each. Callers see it, so it contains no credentials.
     pub external: BTreeMap<PrometheusId, String>,
 }
 
@@ -72,6 +72,9 @@ impl Handler<DescribeEtcdPrometheusAccess> for Service {
         request: DescribeEtcdPrometheusAccessRequest,
     ) -> Result<DescribeEtcdPrometheusAccessResponse, Error> {
         let record = self.prometheus_of(context, &request.prometheus_id).await?.value;
+        for (instance, _) in self.view.watched_by(&record.id) {
+            context.require_effect(Effect::EXPOSES_METRICS, &context.instance(instance.id.as_str()))?;
+        }
         let status = self.view.prometheus_status(&record.id);
         let address = status.as_ref().and_then(|status| status.address);
         let secrets = records::prometheus_secrets(self.store.as_ref(), &self.sealer, &record.id).await;

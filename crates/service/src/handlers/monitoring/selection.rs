@@ -1,6 +1,6 @@
 //! Which Prometheus an instance is to be watched by: what a request says of it, and whether that can be.
 
-use cetcd_api::{Code, Error, structures::EtcdMonitorSettings};
+use cetcd_api::{Code, Effect, Error, structures::EtcdMonitorSettings};
 use cetcd_core::{PrometheusId, instance::MonitorSettings, network::Vpc, prometheus::Prometheus};
 use cetcd_store::{
     Compare, Op, Txn,
@@ -102,6 +102,7 @@ impl Service {
 
     /// One that is the caller's, or runs elsewhere for all, and serves.
     async fn existing(&self, context: &Context, text: &str) -> Result<(PrometheusId, ExtraWrites), Error> {
+        context.require_effect(Effect::USES_PROMETHEUS, &context.prometheus(text))?;
         let (id, extra) = self.kept(context, text).await?;
         match self.view.prometheus_status(&id) {
             Some(status) if status.serves() => Ok((id, extra)),
@@ -142,6 +143,9 @@ impl Service {
                 "Cannot create a Prometheus instance (`PrometheusCreationParam`): the server has no Prometheus binary. Install the Debian package `prometheus`, or set `prometheus.binary` (CETCD_PROMETHEUS_BINARY).",
                 "服务未找到 prometheus 程序，不能创建 Prometheus 实例（`PrometheusCreationParam`）。请安装 Debian 软件包 `prometheus`，或设置 `prometheus.binary`（CETCD_PROMETHEUS_BINARY）。",
             ));
+        }
+        if self.prometheus.grafana {
+            context.require_effect(Effect::SETS_GRAFANA_PASSWORD, &context.prometheus("*"))?;
         }
         let most = self.limits.instances_per_region;
         let count = self.view.prometheus().iter().filter(|record| is_callers(context, record)).count();

@@ -60,6 +60,7 @@ impl Service {
             Refused::RestoreIsCommitted => is_committed(&task),
         })?;
         let extra = self.watched_again(context, &current.value, &mut wanted).await;
+        self.authorize_change(context, &current.value, &wanted)?;
         wanted.generation += 1;
         task.fail(Fact::Cancelled, context.now);
         let kind = task.kind.way_back(wanted.spec.cluster.internet.is_some());

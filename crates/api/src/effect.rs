@@ -1,0 +1,91 @@
+//! The effects that a request can have beyond its action's name, and the permissions that each one takes.
+//!
+//! An action lists its effects in its declaration. An effect borrows the permission of the action that normally causes
+//! it, so presets and stored policies cover it without naming it.
+
+/// Something that a request does which is normally the work of another action.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Effect {
+    /// Completes the sentence "The request …", in English and in Chinese.
+    pub text: [&'static str; 2],
+    /// The actions that a policy must allow. They belong to the same service as the request.
+    pub needs: &'static [&'static str],
+    /// The actions that need no allow, but whose explicit deny refuses the request.
+    pub blocked_by: &'static [&'static str],
+}
+
+/// An effect in the declaration of an action.
+#[derive(Debug, PartialEq, Eq)]
+pub struct DeclaredEffect {
+    /// The effect.
+    pub effect: &'static Effect,
+    /// The parameters whose values can cause the effect, such as `BackupSettings.MaxBackupCount`. If there are none,
+    /// every request has the effect.
+    pub parameters: &'static [&'static str],
+}
+
+macro_rules! effects {
+    ($($name:ident: $english:literal, $chinese:literal $(, needs [$($need:ident),+])? $(, blocked by [$($block:ident),+])?;)*) => {
+        impl Effect {
+            $(
+                #[doc = concat!("The request ", $english, ".")]
+                #[allow(clippy::doc_markdown)] // The text is also an error message.
+                pub const $name: &'static Self = &Self {
+                    text: [$english, $chinese],
+                    needs: &[$($(stringify!($need)),+)?],
+                    blocked_by: &[$($(stringify!($block)),+)?],
+                };
+            )*
+        }
+    };
+}
+
+effects! {
+    // Data and credentials
+    SETS_ROOT_PASSWORD: "changes the password of the etcd user root", "会更改 etcd 用户 root 的密码",
+        needs [DescribeEtcdCredentials];
+    LEAVES_AUTH_OFF: "leaves etcd authentication off", "会使 etcd 认证处于关闭状态",
+        needs [DisableEtcdAuth], blocked by [DescribeEtcdCredentials];
+    COPIES_DATA: "copies the instance's data into another instance", "会把该实例的数据复制到另一个实例",
+        needs [DescribeEtcdCredentials], blocked by [DescribeEtcdKeys];
+    SHARES_DATA: "lets another account restore the instance's data", "会允许其他账号恢复该实例的数据",
+        blocked by [DescribeEtcdCredentials, DescribeEtcdKeys, RestoreEtcdSnapshot];
+    GIVES_DATA_ACCESS: "gives access to the instance's data", "可用于访问该实例的数据",
+        blocked by [DescribeEtcdCredentials];
+    LISTS_KEYS: "lists etcd keys", "会列出 etcd 中的键",
+        blocked by [DescribeEtcdKeys];
+    SETS_GRAFANA_PASSWORD: "chooses the password of a new Grafana", "会设置新 Grafana 的密码",
+        needs [DescribeEtcdPrometheusAccess];
+    EXPOSES_METRICS: "makes the instance's metrics readable through a Prometheus", "可用于通过 Prometheus 读取该实例的指标",
+        blocked by [DescribeEtcdMetrics];
+    CREATES_KEY_PAIR: "creates a key pair", "会创建密钥对",
+        blocked by [CreateAccessKey];
+
+    // Deletion
+    SHORTENS_RETENTION: "makes the policy keep fewer backups, or keep them for a shorter time", "会减少该策略保留的备份数量或缩短保留时间",
+        needs [DeleteEtcdSnapshot];
+    ADOPTS_BACKUPS: "applies retention to the backups of a deleted policy with the same name", "会按新的保留规则清理同名的已删除策略留下的备份",
+        needs [DeleteEtcdSnapshot];
+    SCHEDULES_BACKUP_DELETION: "marks the backups to be deleted with the instance", "会使备份随实例一起删除",
+        needs [DeleteEtcdSnapshot];
+    DELETES_BACKUPS: "deletes the instance's backups (EnableDeleteCos is on)", "会删除该实例的备份（EnableDeleteCos 已开启）",
+        blocked by [DeleteEtcdSnapshot];
+    SCHEDULES_EXPIRY: "makes the instance expire on a server that deletes expired instances", "会使实例到期，而此服务器会删除到期的实例",
+        needs [DeleteEtcdInstance];
+    SHORTENS_HISTORY: "makes automatic compaction keep less history", "会减少自动压缩保留的历史版本",
+        blocked by [CompactEtcdHistory];
+    DELETES_KEYS: "deletes etcd keys", "会删除 etcd 中的键",
+        blocked by [DeleteEtcdKey];
+
+    // Other changes
+    CREATES_INSTANCE: "creates an instance", "会创建实例",
+        needs [CreateEtcdInstance];
+    OPENS_PUBLIC_ADDRESS: "opens the public address to more networks", "会向更多网段开放公网地址",
+        needs [EnableEtcdInternet];
+    RESIZES: "changes the number of members", "会改变成员数量",
+        blocked by [ResizeEtcdInstance];
+    ENABLES_UPGRADES: "turns on automatic upgrades", "会开启自动升级",
+        blocked by [UpgradeEtcdInstance];
+    USES_PROMETHEUS: "uses an existing Prometheus instance", "会使用已有的 Prometheus 实例",
+        blocked by [DescribeEtcdPrometheus];
+}
