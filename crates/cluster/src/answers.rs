@@ -38,6 +38,8 @@ pub enum Kind {
     Corrupt,
     /// The member is a learner, which does not do this.
     Learner,
+    /// The response exceeds this many bytes, and tonic did not read it.
+    TooLarge(usize),
     /// Anything else that etcd decided.
     Refused,
 }
@@ -80,11 +82,21 @@ const PREFIXES: [&str; 4] = ["etcdserver: ", "auth: ", "raft: ", "unknown "];
 
 impl Kind {
     fn of(message: &str) -> Self {
+        if let Some(limit) = exceeded_limit(message) {
+            return Self::TooLarge(limit);
+        }
         if !PREFIXES.iter().any(|prefix| message.starts_with(prefix)) {
             return Self::Unresponsive;
         }
         TEXTS.iter().find(|(text, _)| message.contains(text)).map_or(Self::Refused, |(_, kind)| *kind)
     }
+}
+
+/// Returns the limit if `message` is tonic's refusal of a large response. Its status code, `OutOfRange`, is not enough:
+/// etcd uses the same for a compacted revision.
+fn exceeded_limit(message: &str) -> Option<usize> {
+    let sizes = message.strip_prefix("Error, decoded message length too large")?;
+    sizes.strip_suffix(" bytes")?.rsplit(' ').next()?.parse().ok()
 }
 
 /// An operation that a member did not do.
@@ -120,6 +132,14 @@ impl Failure {
         }
     }
 
+    /// Converts the failure of a request for the keys of the lease `id`.
+    pub fn about_lease(self, id: i64) -> Error {
+        match self.kind {
+            Kind::TooLarge(limit) => Error::TooLarge { address: self.address, limit, lease: Some(id) },
+            _ => self.into(),
+        }
+    }
+
     /// The error, where it was about the revision `revision`.
     pub fn about_revision(self, revision: i64) -> Error {
         match self.kind {
@@ -141,6 +161,7 @@ impl From<Failure> for Error {
             Kind::NotLeader => Self::NotLeader { address },
             Kind::NoSuchUser => Self::NoRootUser,
             Kind::Corrupt => Self::Corrupt,
+            Kind::TooLarge(limit) => Self::TooLarge { address, limit, lease: None },
             _ => Self::Refused { address, reason },
         }
     }
@@ -188,6 +209,15 @@ mod tests {
         }
         assert_eq!(Kind::of("transport is closing"), Kind::Unresponsive);
         assert_eq!(Kind::of("etcdserver: something new"), Kind::Refused);
+    }
+
+    #[test]
+    fn oversized_response_is_not_an_unresponsive_member() {
+        let text = "Error, decoded message length too large: found 5000042 bytes, the limit is: 4194304 bytes";
+        let address = std::net::SocketAddr::from(([127, 0, 0, 1], 2379)).into();
+        let error = Error::from(Failure::new(&address, &tonic::Status::out_of_range(text).into()));
+        assert_eq!(error.to_string(), "the response from 127.0.0.1:2379 is larger than the limit of 4 MiB");
+        assert!(!error.is_retryable());
     }
 
     #[test]

@@ -1,12 +1,24 @@
 //! Reading keys and leases, bounded, for a person who looks.
 
-use etcd_client::{GetOptions, KeyValue, LeaseStatus, LeaseTimeToLiveOptions};
+use std::collections::HashMap;
+
+use etcd_client::{GetOptions, GetResponse, KeyValue, SortOrder, SortTarget};
 
 use crate::{
     Result,
+    answers::{Failure, Kind},
+    large::{LARGE_TIMEOUT, MAX_RESPONSE_BYTES},
+    messages::{GetLease, ListLeases},
     session::Session,
     users::{Page, Part},
 };
+
+/// The largest page of several keys. A larger one is requested again with fewer keys, so that it fits an API response.
+const MAX_PAGE_BYTES: usize = 16 << 20;
+/// How often a page is requested from one member.
+const PAGE_ATTEMPTS: u32 = 4;
+/// A request with keys of this total length is accepted whatever `--max-request-bytes` is: etcd adds 512 KiB to that.
+const SAFE_REQUEST_BYTES: usize = 256 << 10;
 
 /// Which keys are wanted.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -41,6 +53,14 @@ impl KeyRange {
     pub(crate) fn after(&self, tries: u32) -> Self {
         let limit = self.limit.checked_shr(tries.saturating_mul(4)).unwrap_or(0);
         Self { limit: if self.limit == 0 { 0 } else { limit.max(1) }, ..self.clone() }
+    }
+
+    /// Returns the options that select this range, starting at `from`.
+    fn options(&self) -> GetOptions {
+        let options = GetOptions::new().with_limit(i64::from(self.limit));
+        // Repeating a long key as the end of its range could exceed etcd's limit for requests.
+        let options = if self.to == Self::behind(&self.from) { options } else { options.with_range(self.to.clone()) };
+        if self.values { options } else { options.with_keys_only() }
     }
 
     /// The end of all keys that begin with `prefix`.
@@ -112,8 +132,7 @@ pub struct FoundLease {
 
 impl Session {
     pub async fn leases(&self, part: Part) -> Result<Page<FoundLease>> {
-        let all = self.ask(self.read_timeout, || async { self.client.lease_client().leases().await }).await?;
-        let mut ids: Vec<i64> = all.leases().iter().map(LeaseStatus::id).collect();
+        let mut ids: Vec<i64> = self.ask_large(ListLeases {}).await?.leases.iter().map(|lease| lease.id).collect();
         ids.sort_unstable();
         let mut items = Vec::new();
         for id in ids.iter().skip(part.offset).take(part.limit) {
@@ -122,35 +141,72 @@ impl Session {
         Ok(Page { items, total: ids.len() })
     }
 
+    /// Returns `None` if the lease has expired.
     async fn lease(&self, id: i64) -> Result<Option<FoundLease>> {
-        let with_keys = || Some(LeaseTimeToLiveOptions::new().with_keys());
-        let get = || async { self.client.lease_client().time_to_live(id, with_keys()).await };
-        let lease = self.ask(self.read_timeout, get).await?;
-        let mut keys: Vec<&Vec<u8>> = lease.keys().iter().collect();
+        let lease =
+            self.ask_large(GetLease { id, with_keys: true }).await.map_err(|failure| failure.about_lease(id))?;
+        let Ok(remaining_seconds) = u64::try_from(lease.ttl) else { return Ok(None) };
+        let mut keys = lease.keys;
+        let key_count = keys.len();
+        if key_count > NAMED_KEYS {
+            keys.select_nth_unstable(NAMED_KEYS);
+            keys.truncate(NAMED_KEYS);
+            keys.shrink_to_fit();
+        }
         keys.sort_unstable();
-        // etcd answers -1 for a lease that has ended.
-        Ok(u64::try_from(lease.ttl()).ok().map(|remaining_seconds| FoundLease {
-            id,
-            granted_seconds: unsigned(lease.granted_ttl()),
-            remaining_seconds,
-            key_count: keys.len(),
-            keys: keys.into_iter().take(NAMED_KEYS).cloned().collect(),
-        }))
+        Ok(Some(FoundLease { id, granted_seconds: unsigned(lease.granted_ttl), remaining_seconds, key_count, keys }))
     }
 
     pub async fn keys(&self, range: &KeyRange) -> Result<KeyPage> {
+        let mut range = range.clone();
+        for _ in 1..PAGE_ATTEMPTS {
+            match self.page(&range).await {
+                Err(failure) if matches!(failure.kind, Kind::TooLarge(_)) && range.limit > 1 => range = range.after(1),
+                // The page's revision was compacted before its leases were read.
+                Err(failure) if failure.kind == Kind::Compacted => {}
+                page => return Ok(page?),
+            }
+        }
+        Ok(self.page(&range).await?)
+    }
+
+    async fn page(&self, range: &KeyRange) -> Result<KeyPage, Failure> {
+        let max_bytes = if range.limit > 1 { MAX_PAGE_BYTES } else { MAX_RESPONSE_BYTES };
+        let mut response = self.get(&range.from, range.options(), max_bytes).await?;
+        let revision = response.header().map_or(0, etcd_client::ResponseHeader::revision);
+        let mut keys: Vec<FoundKey> = response.take_kvs().into_iter().map(found).collect();
+        if !range.values && keys.iter().all(|key| key.lease == 0) {
+            self.add_leases(&mut keys, revision).await?;
+        }
+        Ok(KeyPage { keys, more: response.more(), count: unsigned(response.count()), revision: unsigned(revision) })
+    }
+
+    /// Fills in the leases of `keys`, which were listed without values at `revision`.
+    ///
+    /// etcd 3.7 serves such a list from its index, which has no leases, unless the list is sorted by value (`FastKeysOnly`
+    /// in `server/etcdserver/txn/range.go`). Sorting makes it read the whole range, so the range is only the page.
+    async fn add_leases(&self, keys: &mut [FoundKey], revision: i64) -> Result<(), Failure> {
+        let has_long_ends =
+            keys.first().into_iter().chain(keys.last()).map(|end| end.key.len()).sum::<usize>() > SAFE_REQUEST_BYTES;
+        let at_once = if has_long_ends { 1 } else { keys.len().max(1) };
+        for keys in keys.chunks_mut(at_once) {
+            let (Some(first), Some(last)) = (keys.first(), keys.last()) else { continue };
+            let range = KeyRange { from: first.key.clone(), to: KeyRange::behind(&last.key), limit: 0, values: false };
+            let options = range.options().with_revision(revision).with_sort(SortTarget::Value, SortOrder::Ascend);
+            let response = self.get(&range.from, options, MAX_RESPONSE_BYTES).await?;
+            let leases: HashMap<&[u8], i64> = response.kvs().iter().map(|pair| (pair.key(), pair.lease())).collect();
+            for found in keys {
+                found.lease = leases.get(found.key.as_slice()).copied().unwrap_or(0);
+            }
+        }
+        Ok(())
+    }
+
+    async fn get(&self, key: &[u8], options: GetOptions, max_bytes: usize) -> Result<GetResponse, Failure> {
         let get = || async {
-            let options = GetOptions::new().with_range(range.to.clone()).with_limit(i64::from(range.limit));
-            let options = if range.values { options } else { options.with_keys_only() };
-            self.client.kv_client().get(range.from.clone(), Some(options)).await
+            self.client.kv_client().max_decoding_message_size(max_bytes).get(key, Some(options.clone())).await
         };
-        let mut answer = self.ask(self.read_timeout, get).await?;
-        Ok(KeyPage {
-            more: answer.more(),
-            count: unsigned(answer.count()),
-            revision: answer.header().map_or(0, |header| unsigned(header.revision())),
-            keys: answer.take_kvs().into_iter().map(found).collect(),
-        })
+        self.while_healthy(Box::pin(self.ask(LARGE_TIMEOUT, get))).await
     }
 }
 

@@ -14,7 +14,7 @@ use crate::{
     ClientCredentials, ClientUrl, Error, Result, Target,
     answers::{Failure, Kind},
     bulk::Bulk,
-    metrics,
+    large, metrics,
     session::Passwords,
 };
 
@@ -24,6 +24,12 @@ const COMMON_NAME: &str = "127.0.0.1";
 
 /// A key that is read to see whether a quorum answers. It need not exist.
 const PROBED_KEY: &str = "health";
+
+pub(crate) const TCP_KEEPALIVE: Duration = Duration::from_secs(30);
+
+/// Replaces the parser's error, which may quote the PEM.
+pub(crate) const UNREADABLE_CREDENTIALS: &str =
+    "cannot read the control plane's certificate, key or CA for this member";
 
 /// How members are asked.
 #[derive(Debug, Clone)]
@@ -49,6 +55,7 @@ pub struct ClusterClient {
     pub(crate) passwords: Mutex<HashMap<InstanceId, Passwords>>,
     /// For reading metrics.
     pub(crate) connectors: metrics::Connectors,
+    pub(crate) large: large::Connections,
 }
 
 /// What a connection is for. Probes have their own, so that they are held up by nothing else, and a token
@@ -107,24 +114,16 @@ impl ClusterClient {
 
     /// The same to a member that has to show a certificate for `name`.
     async fn connect_as(&self, target: &Target, used_for: Use, name: &str) -> Result<Client, String> {
-        let mut options = ConnectOptions::new()
-            .with_connect_timeout(self.options.timeout)
-            .with_tcp_keepalive(Duration::from_secs(30));
+        let mut options =
+            ConnectOptions::new().with_connect_timeout(self.options.timeout).with_tcp_keepalive(TCP_KEEPALIVE);
         if used_for == Use::Probes {
             options = options.with_timeout(self.options.timeout);
         }
-        let tls = target.tls()?.map(|credentials| {
-            let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(&credentials.ca)).domain_name(name);
-            match &credentials.client {
-                Some(client) => tls.identity(Identity::from_pem(&client.cert, &client.key)),
-                None => tls,
-            }
-        });
+        let tls = tls_options(target, name)?;
         if let Some(tls) = &tls {
             options = options.with_tls(tls.clone());
         }
-        // What it says may quote the PEM.
-        let unreadable = "cannot read the control plane's certificate, key or CA for this member";
+        let unreadable = UNREADABLE_CREDENTIALS;
         if used_for == Use::Snapshots {
             let bulk = Bulk::to(target.url.to_string(), tls, self.options.timeout).map_err(|_| unreadable)?;
             let connected = Client::connect_with_balanced_channel([target.url.to_string()], Some(options), bulk).await;
@@ -223,6 +222,17 @@ impl ClusterClient {
             }
         }
     }
+}
+
+/// Returns the TLS options for a member that must present a certificate for `name`, or `None` for plain HTTP.
+pub(crate) fn tls_options(target: &Target, name: &str) -> Result<Option<TlsOptions>, String> {
+    Ok(target.tls()?.map(|credentials| {
+        let tls = TlsOptions::new().ca_certificate(Certificate::from_pem(&credentials.ca)).domain_name(name);
+        match &credentials.client {
+            Some(client) => tls.identity(Identity::from_pem(&client.cert, &client.key)),
+            None => tls,
+        }
+    }))
 }
 
 pub(crate) fn too_slow(longest: Duration) -> String {

@@ -96,6 +96,16 @@ pub enum Error {
         /// What etcd said.
         reason: String,
     },
+    /// The member responded, but with more data than cetcd reads. Another member would send the same.
+    #[error("the response from {address} is larger than the limit of {} MiB", .limit >> 20)]
+    TooLarge {
+        /// The member's client address.
+        address: Address,
+        /// The limit in bytes.
+        limit: usize,
+        /// The ID of the lease, if the response was the list of its keys.
+        lease: Option<i64>,
+    },
     /// What the member sent is no whole snapshot. The file was thrown away.
     #[error("the snapshot from {address} was discarded: {reason}")]
     BadSnapshot {

@@ -11,6 +11,8 @@ pub mod client;
 pub mod edit;
 mod error;
 mod in_flight;
+mod large;
+mod messages;
 mod metrics;
 mod operate;
 mod pace;

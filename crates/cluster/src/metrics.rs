@@ -9,7 +9,7 @@ use bytes::Bytes;
 use cetcd_core::InstanceId;
 use cetcd_pki::tls::{Presents, anonymous_client};
 use http::{Request, StatusCode, header};
-use http_body_util::{BodyExt, Empty, Limited};
+use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper_util::rt::TokioIo;
 use rustls::{ClientConfig, pki_types::ServerName};
 use tokio::{
@@ -21,7 +21,20 @@ use tokio_rustls::TlsConnector;
 use crate::{Address, ClientCredentials, Target, answers::innermost};
 
 /// What is read at most.
-const MAX_BYTES: usize = 8 * 1024 * 1024;
+pub const MAX_BYTES: usize = 8 * 1024 * 1024;
+
+/// Why a page could not be read.
+pub enum Unread {
+    /// The page has more than [`MAX_BYTES`].
+    TooLarge,
+    Failed(String),
+}
+
+impl From<String> for Unread {
+    fn from(reason: String) -> Self {
+        Self::Failed(reason)
+    }
+}
 
 /// Sessions that are kept of an instance's members, to be taken up again: some for each of nine.
 const SESSIONS: usize = 9 * 8;
@@ -59,7 +72,7 @@ impl Connectors {
 }
 
 /// GET /metrics, over a connection of its own: a kept one would take more memory than its handshake takes time.
-pub async fn get(target: &Target, connectors: &Connectors) -> Result<String, String> {
+pub async fn get(target: &Target, connectors: &Connectors) -> Result<String, Unread> {
     let credentials = target.tls()?;
     let stream = TcpStream::connect(target.address().to_string()).await.map_err(|error| error.to_string())?;
     match credentials {
@@ -78,7 +91,7 @@ pub async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin + Send + 'static,
     address: &Address,
     path: &str,
-) -> Result<String, String> {
+) -> Result<String, Unread> {
     let (mut sender, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| innermost(&error))?;
     let ask = async {
@@ -89,13 +102,16 @@ pub async fn exchange(
             .map_err(|error| error.to_string())?;
         let response = sender.send_request(request).await.map_err(|error| innermost(&error))?;
         if response.status() != StatusCode::OK {
-            return Err(format!("it returned {} for {path}", response.status()));
+            return Err(format!("it returned {} for {path}", response.status()).into());
         }
-        let body = Limited::new(response.into_body(), MAX_BYTES)
-            .collect()
-            .await
-            .map_err(|error| format!("its {path} cannot be read: {error}"))?;
-        String::from_utf8(body.to_bytes().into()).map_err(|_| format!("its {path} response is not text"))
+        let body = Limited::new(response.into_body(), MAX_BYTES).collect().await.map_err(|error| {
+            if error.is::<LengthLimitError>() {
+                Unread::TooLarge
+            } else {
+                format!("its {path} cannot be read: {error}").into()
+            }
+        })?;
+        String::from_utf8(body.to_bytes().into()).map_err(|_| format!("its {path} response is not text").into())
     };
     // The connection is driven here and not by a task, so that nothing outlives a caller that gives up. It may
     // end first, with the answer complete.

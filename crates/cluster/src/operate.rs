@@ -23,7 +23,7 @@ use crate::{
     browse::{FoundLease, KeyPage, KeyRange},
     client::{Use, not_serving, too_slow},
     edit::Edit,
-    metrics,
+    metrics::{self, Unread},
     session::{Passwords, ROOT, Session},
     snapshot,
     users::{Change, Page, Part, Role, User},
@@ -51,6 +51,7 @@ impl ClusterClient {
             target: target.clone(),
             user: ROOT.to_owned(),
             read_timeout: self.options.timeout,
+            large: self.large.clone(),
         })
     }
 
@@ -63,6 +64,7 @@ impl ClusterClient {
         if let Err(Error::NotServing { reason, .. }) = &answer {
             tracing::debug!(address = %target.address(), %reason, "an operation was not answered");
             self.drop_connection(target, Use::Operations);
+            self.large.close(target);
         }
         answer
     }
@@ -119,6 +121,7 @@ impl ClusterReader for ClusterClient {
         self.drop_connections(instance);
         self.passwords().remove(instance);
         self.connectors.forget(instance);
+        self.large.forget(instance);
     }
 
     async fn probe(&self, target: &Target) -> Result<Serving> {
@@ -133,8 +136,13 @@ impl ClusterReader for ClusterClient {
     async fn metrics(&self, target: &Target) -> Result<String> {
         tokio::time::timeout(self.options.timeout, metrics::get(target, &self.connectors))
             .await
-            .unwrap_or_else(|_| Err(too_slow(self.options.timeout)))
-            .map_err(|reason| not_serving(target, reason))
+            .unwrap_or_else(|_| Err(too_slow(self.options.timeout).into()))
+            .map_err(|unread| match unread {
+                Unread::TooLarge => {
+                    Error::TooLarge { address: target.address().clone(), limit: metrics::MAX_BYTES, lease: None }
+                }
+                Unread::Failed(reason) => not_serving(target, reason),
+            })
     }
 
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>> {

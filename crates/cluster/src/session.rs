@@ -10,6 +10,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use async_trait::async_trait;
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, Client, CompactionOptions, GetOptions, MemberAddOptions};
 
 use zeroize::Zeroizing;
@@ -17,6 +18,7 @@ use zeroize::Zeroizing;
 use crate::{
     Alarm, AlarmKind, ClusterMember, Error, KvHash, Login, MemberStatus, Result, Target,
     answers::{Failure, Kind},
+    large,
 };
 
 /// etcd gives up on a proposal after 7 s at its defaults, and then says so.
@@ -103,6 +105,20 @@ impl fmt::Debug for Passwords {
     }
 }
 
+/// A connection that sends a login token with its requests.
+#[async_trait]
+pub trait TokenHolder: Sync {
+    /// Logs in with a name and a password. `None` drops the token.
+    async fn set_user(&self, user: Option<(String, String)>) -> Result<(), etcd_client::Error>;
+}
+
+#[async_trait]
+impl TokenHolder for Client {
+    async fn set_user(&self, user: Option<(String, String)>) -> Result<(), etcd_client::Error> {
+        self.clone().update_user(user).await
+    }
+}
+
 /// A member, and the way to it.
 pub struct Session {
     pub client: Client,
@@ -112,6 +128,7 @@ pub struct Session {
     pub passwords: Passwords,
     /// How long an answer may take that needs no work.
     pub read_timeout: Duration,
+    pub large: large::Connections,
 }
 
 impl Session {
@@ -126,6 +143,20 @@ impl Session {
         T: Send,
         Answer: Future<Output = Result<T, etcd_client::Error>> + Send,
     {
+        self.ask_with(&self.client, limit, call).await
+    }
+
+    /// Like [`Self::ask`], for a call that is sent with the token of `holder`.
+    pub async fn ask_with<T, Answer>(
+        &self,
+        holder: &dyn TokenHolder,
+        limit: Duration,
+        call: impl Fn() -> Answer + Send + Sync,
+    ) -> Result<T, Failure>
+    where
+        T: Send,
+        Answer: Future<Output = Result<T, etcd_client::Error>> + Send,
+    {
         let address = self.target.address();
         let asked = async {
             let failure = match call().await {
@@ -133,7 +164,7 @@ impl Session {
                 Err(error) => Failure::new(address, &error),
             };
             match (failure.kind, self.passwords.any()) {
-                (Kind::NotRoot | Kind::OldToken, true) => self.log_in_as_user().await?,
+                (Kind::NotRoot | Kind::OldToken, true) => self.get_token(holder).await?,
                 (Kind::OldToken, false) => {}
                 _ => return Err(failure),
             }
@@ -149,19 +180,19 @@ impl Session {
     }
 
     pub async fn log_in_as_user(&self) -> Result<(), Failure> {
+        self.get_token(&self.client).await
+    }
+
+    async fn get_token(&self, holder: &dyn TokenHolder) -> Result<(), Failure> {
         let failure = |error| Failure::new(self.target.address(), &error);
-        let mut client = self.client.clone();
         let mut last = Ok(());
         for password in self.passwords.to_try() {
-            last = match client
-                .update_user(Some((self.user.clone(), password.as_str().to_owned())))
-                .await
-                .map_err(failure)
+            last = match holder.set_user(Some((self.user.clone(), password.as_str().to_owned()))).await.map_err(failure)
             {
                 Ok(()) => return Ok(()),
                 // Auth was turned off meanwhile, and before 3.5 an old token is refused even so.
                 Err(refused) if refused.kind == Kind::AuthOff => {
-                    return client.update_user(None).await.map_err(failure);
+                    return holder.set_user(None).await.map_err(failure);
                 }
                 Err(refused) if refused.kind == Kind::WrongPassword => {
                     self.passwords.is_wrong(&password);
@@ -175,7 +206,7 @@ impl Session {
     }
 
     /// A read that took a quorum: what the member says after it is not older than the read.
-    async fn linearizable_read(&self) -> Result<(), Failure> {
+    pub async fn linearizable_read(&self) -> Result<(), Failure> {
         let read = || async {
             let options = GetOptions::new().with_count_only();
             self.client.kv_client().get(READ_KEY, Some(options)).await.map(|_| ())

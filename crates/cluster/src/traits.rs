@@ -67,7 +67,7 @@ pub trait ClusterReader: Send + Sync + 'static {
     /// [`SnapshotCheck`](cetcd_etcd::SnapshotCheck) of all parts.
     async fn snapshot(&self, target: &Target, login: Option<&Login>) -> Result<SnapshotStream, Error>;
 
-    /// Reads keys linearizably. Returns fewer than the limit if their values are so large that a full page times out.
+    /// Reads keys linearizably. Returns fewer than the limit if a full page is too large or times out.
     async fn keys(&self, through: &[Target], range: &KeyRange) -> Result<KeyPage, Error>;
 
     /// Lists leases by ascending ID. A lease that expires during the call is left out.

@@ -10,6 +10,7 @@ use zeroize::Zeroizing;
 use crate::{
     Error, Result,
     answers::{Failure, Kind},
+    messages::{self, GetRole, GetUser, ListRoles, ListUsers},
     session::{CHANGE_TIMEOUT, Session},
 };
 
@@ -150,9 +151,7 @@ fn found<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
 
 impl Session {
     pub async fn users(&self, part: Part) -> Result<Page<User>> {
-        let list = || async { self.client.auth_client().user_list().await };
-        let list = self.ask(self.read_timeout, list).await?;
-        let (names, total) = part.of(list.users().to_vec());
+        let (names, total) = part.of(self.ask_large(ListUsers {}).await?.names);
         let read = |name: String| async move {
             let roles = self.roles_of(&name).await?;
             Ok::<_, Error>(roles.map(|roles| User { name, roles }))
@@ -170,25 +169,21 @@ impl Session {
     }
 
     async fn role_names(&self) -> Result<Vec<String>> {
-        let list = || async { self.client.auth_client().role_list().await };
-        Ok(self.ask(self.read_timeout, list).await?.roles().to_vec())
+        Ok(self.ask_large(ListRoles {}).await?.names)
     }
 
     /// `None` where there is no such user.
     async fn roles_of(&self, user: &str) -> Result<Option<Vec<String>>> {
-        let get = || async { self.client.auth_client().user_get(user).await };
-        Ok(found(self.ask(self.read_timeout, get).await)?.map(|user| user.roles().to_vec()))
+        Ok(found(self.ask_large(GetUser { name: user.to_owned() }).await)?.map(|roles| roles.names))
     }
 
     /// `None` where there is no such role.
     async fn permissions_of(&self, role: &str) -> Result<Option<Vec<Permission>>> {
-        let get = || async { self.client.auth_client().role_get(role).await };
-        let Some(role) = found(self.ask(self.read_timeout, get).await)? else { return Ok(None) };
-        let read = |permission: etcd_client::Permission| {
-            let access = Access::of(permission.get_type())?;
-            Some(Permission { access, from: permission.key().to_vec(), to: permission.range_end().to_vec() })
+        let Some(role) = found(self.ask_large(GetRole { name: role.to_owned() }).await)? else { return Ok(None) };
+        let read = |permission: messages::Permission| {
+            Some(Permission { access: Access::of(permission.kind)?, from: permission.key, to: permission.range_end })
         };
-        let mut permissions: Vec<_> = role.permissions().into_iter().filter_map(read).collect();
+        let mut permissions: Vec<_> = role.permissions.into_iter().filter_map(read).collect();
         permissions.sort_by(|one, other| (&one.from, &one.to).cmp(&(&other.from, &other.to)));
         Ok(Some(permissions))
     }

@@ -124,6 +124,24 @@ class Client:
         """Answers with the revision of the write."""
         return _revision(self._put(_field(1, key.encode()) + _field(2, value.encode()), timeout=timeout))
 
+    def put_leased(self, keys, lease, timeout=30.0):
+        """Writes keys with empty values in one transaction, and attaches them to the lease."""
+        self._txn(b"".join(_field(2, _field(2, _field(1, key.encode()) + _int_field(3, lease))) for key in keys), timeout=timeout)
+
+    def grant(self, lease, seconds=3600):
+        """Creates a lease with this ID."""
+        self.channel.unary_unary("/etcdserverpb.Lease/LeaseGrant")(_int_field(1, seconds) + _int_field(2, lease), timeout=5)
+
+    def revoke(self, lease):
+        self.channel.unary_unary("/etcdserverpb.Lease/LeaseRevoke")(_int_field(1, lease), timeout=30)
+
+    def add_role(self, name, readable):
+        """Creates a role that may read these keys."""
+        self.channel.unary_unary("/etcdserverpb.Auth/RoleAdd")(_field(1, name.encode()), timeout=30)
+        grant = self.channel.unary_unary("/etcdserverpb.Auth/RoleGrantPermission")
+        for key in readable:
+            grant(_field(1, name.encode()) + _field(2, _field(2, key.encode())), timeout=30)
+
     def raise_corrupt(self, timeout=5.0):
         """Raises the alarm that members hold different data, which names no member. From then on nobody can write."""
         activate, corrupt = 1, 2

@@ -16,8 +16,11 @@ impl Service {
     }
 }
 
-/// No member answered; why is for the log alone.
+/// Converts the failure of a request to a cluster. If no member responded, only the log gets the reason.
 pub(crate) fn unresponsive(id: &InstanceId, reason: &cetcd_cluster::Error) -> Error {
+    if let Some(error) = too_large(id, reason) {
+        return error;
+    }
     tracing::warn!(instance = %id, %reason, "no member responded to a request");
     Error::new(
         Code::ResourceUnavailable,
@@ -26,6 +29,32 @@ pub(crate) fn unresponsive(id: &InstanceId, reason: &cetcd_cluster::Error) -> Er
         ),
         format!("实例 `{id}` 没有成员响应。请执行 `cetcd status {id}` 或调用 DescribeEtcdHealth 查看原因。"),
     )
+}
+
+/// Returns the error for the caller if a member responded with more data than cetcd reads.
+pub(crate) fn too_large(id: &InstanceId, error: &cetcd_cluster::Error) -> Option<Error> {
+    let cetcd_cluster::Error::TooLarge { limit, lease, .. } = error else { return None };
+    let mib = limit >> 20;
+    let (english, chinese) = match lease {
+        Some(lease) => (
+            format!(
+                "The keys of the lease `{lease:x}` in the instance `{id}` exceed the limit of {mib} MiB for one response from \
+                 etcd. Use Offset and Limit to skip this lease, or run `etcdctl lease timetolive {lease:x} --keys`."
+            ),
+            format!(
+                "实例 `{id}` 中租约 `{lease:x}` 的键超过了 etcd 单个响应 {mib} MiB 的上限。请使用 Offset 和 Limit 跳过该租约，\
+                 或执行 `etcdctl lease timetolive {lease:x} --keys`。"
+            ),
+        ),
+        None => (
+            format!(
+                "The instance `{id}` responded with more than {mib} MiB, which is the limit for this request. Connect to the \
+                 instance directly to read the data."
+            ),
+            format!("实例 `{id}` 返回的数据超过了此请求 {mib} MiB 的上限。请直接连接该实例读取数据。"),
+        ),
+    };
+    Some(Error::new(Code::ResponseSizeLimitExceeded, english, chinese))
 }
 
 /// Why a change of a cluster's data was not confirmed.

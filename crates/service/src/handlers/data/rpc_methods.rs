@@ -29,6 +29,9 @@ impl Handler<DescribeRPCMethodList> for Service {
             .ok_or_else(|| not_a_member(pod, id.as_str()))?;
         let text = self.clusters.metrics(&instance, member).await.map_err(|reason| {
             tracing::warn!(member = pod, %reason, "cannot read a member's metrics");
+            if let Some(error) = super::clusters::too_large(id, &reason) {
+                return error;
+            }
             Error::new(
                 Code::ResourceUnavailable,
                 format!("The member `{pod}` is not responding. Try again when its status is Running."),

@@ -1,0 +1,153 @@
+//! Calls whose responses grow with a cluster's data.
+//!
+//! tonic accepts responses up to 4 MiB by default, and `etcd-client` can raise that limit only for keys and watches. So
+//! leases, users and roles are read with tonic itself, over a second connection with its own login token.
+
+use std::{
+    collections::HashMap,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    time::Duration,
+};
+
+use async_trait::async_trait;
+use cetcd_core::InstanceId;
+use etcd_client::Client;
+use http::uri::PathAndQuery;
+use tonic::{
+    Request,
+    client::Grpc,
+    metadata::AsciiMetadataValue,
+    transport::{Channel, Endpoint},
+};
+use tonic_prost::ProstCodec;
+
+use crate::{
+    ClientCredentials, ClientUrl, Target,
+    answers::{Failure, Kind},
+    client::{TCP_KEEPALIVE, UNREADABLE_CREDENTIALS, tls_options},
+    messages::Call,
+    session::{Session, TokenHolder},
+};
+
+/// The largest response that is read. etcd itself sends up to 2 GiB.
+pub const MAX_RESPONSE_BYTES: usize = 64 << 20;
+/// How long a member that passes a health check may take to send a large response.
+pub const LARGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The connections for large responses, one for each member that was asked. Clones share them.
+#[derive(Clone, Default)]
+pub struct Connections(Arc<Mutex<HashMap<ClientUrl, Arc<Connection>>>>);
+
+struct Connection {
+    instance: InstanceId,
+    credentials: Option<Arc<ClientCredentials>>,
+    channel: Channel,
+    token: Mutex<Option<AsciiMetadataValue>>,
+}
+
+impl Connections {
+    fn all(&self) -> MutexGuard<'_, HashMap<ClientUrl, Arc<Connection>>> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the kept connection, or a new one that connects on first use.
+    fn get(&self, target: &Target, connect_timeout: Duration) -> Result<Arc<Connection>, String> {
+        if let Some(kept) = self.all().get(&target.url)
+            && kept.instance == target.instance
+            && kept.credentials == target.credentials
+        {
+            return Ok(Arc::clone(kept));
+        }
+        let mut endpoint = Endpoint::from_shared(target.url.to_string())
+            .map_err(|error| error.to_string())?
+            .connect_timeout(connect_timeout)
+            .tcp_keepalive(Some(TCP_KEEPALIVE));
+        if let Some(tls) = tls_options(target, &target.address().host())? {
+            endpoint = endpoint.tls_config(tls).map_err(|_| UNREADABLE_CREDENTIALS)?;
+        }
+        let connection = Arc::new(Connection {
+            instance: target.instance.clone(),
+            credentials: target.credentials.clone(),
+            channel: endpoint.connect_lazy(),
+            token: Mutex::default(),
+        });
+        self.all().insert(target.url.clone(), Arc::clone(&connection));
+        Ok(connection)
+    }
+
+    /// Closes the connection to a member, so that the next call opens a new one.
+    pub fn close(&self, target: &Target) {
+        self.all().remove(&target.url);
+    }
+
+    /// Closes the connections to all members of an instance.
+    pub fn forget(&self, instance: &InstanceId) {
+        self.all().retain(|_, connection| connection.instance != *instance);
+    }
+}
+
+impl Connection {
+    fn token(&self) -> MutexGuard<'_, Option<AsciiMetadataValue>> {
+        self.token.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn call<C: Call>(&self, message: C) -> Result<C::Response, etcd_client::Error> {
+        let mut request = Request::new(message);
+        let token = self.token().clone();
+        if let Some(token) = token {
+            request.metadata_mut().insert("token", token);
+        }
+        let mut grpc = Grpc::new(self.channel.clone()).max_decoding_message_size(MAX_RESPONSE_BYTES);
+        grpc.ready().await?;
+        let response = grpc.unary(request, PathAndQuery::from_static(C::PATH), ProstCodec::default()).await?;
+        Ok(response.into_inner())
+    }
+}
+
+/// Gets the token for `connection` through `client`, which is connected to the same member.
+struct BorrowedLogin<'a> {
+    connection: &'a Connection,
+    client: &'a Client,
+}
+
+#[async_trait]
+impl TokenHolder for BorrowedLogin<'_> {
+    async fn set_user(&self, user: Option<(String, String)>) -> Result<(), etcd_client::Error> {
+        let token = match user {
+            Some((name, password)) => {
+                Some(self.client.auth_client().authenticate(name, password).await?.token().parse()?)
+            }
+            None => None,
+        };
+        *self.connection.token() = token;
+        Ok(())
+    }
+}
+
+impl Session {
+    /// Makes a call whose response may have up to [`MAX_RESPONSE_BYTES`].
+    pub async fn ask_large<C: Call>(&self, message: C) -> Result<C::Response, Failure> {
+        let connection = self.large.get(&self.target, self.read_timeout);
+        let connection = connection.map_err(|reason| Failure::unresponsive(self.target.address(), reason))?;
+        let login = BorrowedLogin { connection: &connection, client: &self.client };
+        let call = || connection.call(message.clone());
+        self.while_healthy(Box::pin(self.ask_with(&login, LARGE_TIMEOUT, call))).await
+    }
+
+    /// Waits for a call that may be slow. If it is, the member must pass a health check: a member that is down must not
+    /// use up the call's long timeout before the next one is asked.
+    pub async fn while_healthy<T>(&self, call: impl Future<Output = Result<T, Failure>>) -> Result<T, Failure> {
+        let unhealthy = Box::pin(async {
+            tokio::time::sleep(self.read_timeout / 3).await;
+            match self.linearizable_read().await {
+                Err(failure) if failure.kind == Kind::Unresponsive => failure,
+                _ => std::future::pending().await,
+            }
+        });
+        tokio::select! {
+            biased;
+            response = call => response,
+            failure = unhealthy => Err(failure),
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! The messages of the calls in [`crate::large`], with only the fields that are used.
+//!
+//! Source: `api/etcdserverpb/rpc.proto` and `api/authpb/auth.proto` in etcd.
+
+use prost::Message;
+
+/// The request of a unary gRPC method.
+pub trait Call: Message + Clone + 'static {
+    const PATH: &'static str;
+    type Response: Message + Default + 'static;
+}
+
+macro_rules! calls {
+    ($($request:ty => $response:ty, $path:literal;)*) => {$(
+        impl Call for $request {
+            const PATH: &'static str = $path;
+            type Response = $response;
+        }
+    )*};
+}
+
+calls! {
+    ListLeases => LeaseIds, "/etcdserverpb.Lease/LeaseLeases";
+    GetLease => Lease, "/etcdserverpb.Lease/LeaseTimeToLive";
+    ListUsers => Names, "/etcdserverpb.Auth/UserList";
+    GetUser => Names, "/etcdserverpb.Auth/UserGet";
+    ListRoles => Names, "/etcdserverpb.Auth/RoleList";
+    GetRole => Permissions, "/etcdserverpb.Auth/RoleGet";
+}
+
+#[derive(Clone, Message)]
+pub struct ListLeases {}
+
+#[derive(Message)]
+pub struct LeaseIds {
+    #[prost(message, repeated, tag = "2")]
+    pub leases: Vec<LeaseId>,
+}
+
+#[derive(Message)]
+pub struct LeaseId {
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+}
+
+#[derive(Clone, Message)]
+pub struct GetLease {
+    #[prost(int64, tag = "1")]
+    pub id: i64,
+    #[prost(bool, tag = "2")]
+    pub with_keys: bool,
+}
+
+#[derive(Message)]
+pub struct Lease {
+    /// -1 if the lease has expired.
+    #[prost(int64, tag = "3")]
+    pub ttl: i64,
+    #[prost(int64, tag = "4")]
+    pub granted_ttl: i64,
+    #[prost(bytes = "vec", repeated, tag = "5")]
+    pub keys: Vec<Vec<u8>>,
+}
+
+#[derive(Clone, Message)]
+pub struct ListUsers {}
+
+#[derive(Clone, Message)]
+pub struct GetUser {
+    #[prost(string, tag = "1")]
+    pub name: String,
+}
+
+#[derive(Clone, Message)]
+pub struct ListRoles {}
+
+/// All users, all roles, or the roles of one user. The three responses have the same layout.
+#[derive(Message)]
+pub struct Names {
+    #[prost(string, repeated, tag = "2")]
+    pub names: Vec<String>,
+}
+
+#[derive(Clone, Message)]
+pub struct GetRole {
+    #[prost(string, tag = "1")]
+    pub name: String,
+}
+
+#[derive(Message)]
+pub struct Permissions {
+    #[prost(message, repeated, tag = "2")]
+    pub permissions: Vec<Permission>,
+}
+
+#[derive(Message)]
+pub struct Permission {
+    #[prost(int32, tag = "1")]
+    pub kind: i32,
+    #[prost(bytes = "vec", tag = "2")]
+    pub key: Vec<u8>,
+    #[prost(bytes = "vec", tag = "3")]
+    pub range_end: Vec<u8>,
+}
