@@ -29,8 +29,6 @@ pub struct Alert {
     pub reason: String,
 }
 
-impl cetcd_store::records::Decode for Alert {}
-
 impl Alert {
     /// The alert of a condition that does not hold.
     pub(crate) fn new(instance: &Instance, condition: Condition) -> Self {

@@ -17,6 +17,7 @@ use crate::{
     Alert, AlertMetrics, Error, Webhook,
     payload::{body, postable},
     post::{Post, PostError},
+    resolved::{Record, Resolved},
     source::Source,
 };
 
@@ -87,8 +88,7 @@ impl Deliveries {
         }
         let mut all = JoinSet::new();
         for (place, webhook) in self.webhooks.into_iter().enumerate() {
-            let (dependencies, posted) = (self.dependencies.clone(), BTreeMap::new());
-            let delivery = Delivery { dependencies, webhook, place, posted, cancel: cancel.clone() };
+            let delivery = Delivery::new(self.dependencies.clone(), webhook, place, cancel.clone());
             let options = self.options.clone();
             let delivering = move || Delivering {
                 delivery: delivery.clone(),
@@ -139,6 +139,7 @@ impl Task for Delivering {
         if self.delivery.webhook.is_alertmanager && Instant::now() >= self.repeat_at && self.delivery.repeat().await {
             self.repeat_at = Instant::now() + REPEAT_EVERY;
         }
+        self.delivery.resend_resolved().await;
         if all_reported { Next::After(self.options.every) } else { retry }
     }
 }
@@ -151,20 +152,47 @@ struct Delivery {
     place: usize,
     /// The alerts that it received and whose end it has not; by key.
     posted: BTreeMap<String, Alert>,
+    /// The resolved alerts that an Alertmanager still gets again, by key.
+    resolved: BTreeMap<String, Resolved>,
+    /// The receiver's clock in its latest response.
+    receiver_time: Option<Timestamp>,
     cancel: CancellationToken,
 }
 
 impl Delivery {
+    fn new(dependencies: Dependencies, webhook: Webhook, place: usize, cancel: CancellationToken) -> Self {
+        let (posted, resolved) = Default::default();
+        Self { dependencies, webhook, place, posted, resolved, receiver_time: None, cancel }
+    }
+
     fn prefix(&self) -> String {
         format!("{ALERTS}{}/", self.webhook.key())
     }
 
     async fn load(&mut self) -> Result<(), Error> {
         for entry in self.dependencies.store.range(&self.prefix()).await?.entries {
-            let alert: Alert = records::decode(&entry)?.value;
-            self.posted.insert(alert.key(), alert);
+            self.remember(records::decode(&entry)?.value);
         }
         Ok(())
+    }
+
+    /// Notes that the receiver was told about an alert. An alert is in `posted` or in `resolved`, never in both.
+    fn remember(&mut self, Record { alert, ended }: Record) {
+        let key = alert.key();
+        self.posted.remove(&key);
+        self.resolved.remove(&key);
+        match ended {
+            None => drop(self.posted.insert(key, alert)),
+            Some(ended) if self.webhook.is_alertmanager => drop(self.resolved.insert(key, Resolved::new(alert, ended))),
+            Some(_) => {}
+        }
+    }
+
+    /// Writes to the delivery records. If that fails, delivery continues from memory, and a restart repeats a notification.
+    async fn record(&self, txn: Txn) {
+        if let Err(error) = self.dependencies.store.txn(txn).await {
+            tracing::warn!(%error, "cannot record the delivery of an alert");
+        }
     }
 
     /// Posts what is due. False where something could not be posted.
@@ -201,7 +229,7 @@ impl Delivery {
     async fn repeat(&self) -> bool {
         let Dependencies { clock, post, metrics, url, .. } = &self.dependencies;
         for some in self.posted.values().collect::<Vec<_>>().chunks(REPEAT_AT_ONCE) {
-            let text = postable(some, None, clock.now(), url).to_string();
+            let text = postable(some.iter().map(|alert| (*alert, None)), clock.now(), url).to_string();
             if let Err(error) = post.post(&self.webhook, text.into()).await {
                 metrics.tried(self.place, "failure");
                 tracing::warn!(webhook = self.webhook.origin(), %error, "cannot resend the firing alerts");
@@ -211,38 +239,61 @@ impl Delivery {
         true
     }
 
+    /// Posts the resolved alerts that are due again, and forgets those that were posted for the last time.
+    async fn resend_resolved(&mut self) {
+        let due: Vec<String> =
+            self.resolved.iter().filter(|(_, one)| one.is_due()).map(|(key, _)| key.clone()).collect();
+        for keys in due.chunks(REPEAT_AT_ONCE) {
+            if self.cancel.is_cancelled() {
+                return;
+            }
+            let Dependencies { clock, post, metrics, url, .. } = &self.dependencies;
+            let alerts = keys.iter().filter_map(|key| self.resolved.get(key));
+            let text = postable(alerts.map(|one| (&one.alert, Some(one.end(self.receiver_time)))), clock.now(), url);
+            match post.post(&self.webhook, text.to_string().into()).await {
+                Ok(time) => self.receiver_time = time,
+                Err(error) => {
+                    metrics.tried(self.place, "failure");
+                    tracing::warn!(webhook = self.webhook.origin(), %error, "cannot resend the resolved alerts");
+                    return;
+                }
+            }
+            for key in keys {
+                if !self.resolved.get_mut(key).is_some_and(Resolved::schedule_next) {
+                    self.resolved.remove(key);
+                    self.record(Txn::new().delete(format!("{}{key}", self.prefix()))).await;
+                }
+            }
+        }
+    }
+
     async fn report(&mut self, alert: Alert, ended: Option<Timestamp>) -> Result<(), PostError> {
         let Dependencies { clock, post, url, .. } = &self.dependencies;
         let text = if self.webhook.is_alertmanager {
-            postable(&[&alert], ended, clock.now(), url)
+            postable([(&alert, ended)], clock.now(), url)
         } else {
             body(&alert, ended, url)
         };
         let outcome = post.post(&self.webhook, Bytes::from(text.to_string())).await;
         let (instance, kind) = (&alert.instance, alert.kind.as_str());
         let what = if ended.is_some() { "resolved" } else { "firing" };
-        if let Err(error) = outcome {
-            self.dependencies.metrics.tried(self.place, "failure");
-            let webhook = self.webhook.origin();
-            tracing::warn!(%instance, kind, what, webhook, %error, "cannot deliver an alert, will retry");
-            return Err(error);
+        match outcome {
+            Ok(time) => self.receiver_time = time,
+            Err(error) => {
+                self.dependencies.metrics.tried(self.place, "failure");
+                let webhook = self.webhook.origin();
+                tracing::warn!(%instance, kind, what, webhook, %error, "cannot deliver an alert, will retry");
+                return Err(error);
+            }
         }
         self.dependencies.metrics.tried(self.place, "success");
         tracing::info!(%instance, kind, what, webhook = self.webhook.origin(), "delivered an alert");
-        let key = alert.key();
-        let place = format!("{}{key}", self.prefix());
-        let txn = match ended {
-            Some(_) => Txn::new().delete(place),
-            None => Txn::new().put(place, records::encode(&alert)),
-        };
-        if let Err(error) = self.dependencies.store.txn(txn).await {
-            // It goes by what is in memory; only a restart would tell it again.
-            tracing::warn!(%error, "cannot record the delivery of an alert");
-        }
-        match ended {
-            Some(_) => drop(self.posted.remove(&key)),
-            None => drop(self.posted.insert(key, alert)),
-        }
+        let key = format!("{}{}", self.prefix(), alert.key());
+        let record = Record { alert, ended };
+        let is_finished = ended.is_some() && !self.webhook.is_alertmanager;
+        self.record(if is_finished { Txn::new().delete(key) } else { Txn::new().put(key, records::encode(&record)) })
+            .await;
+        self.remember(record);
         Ok(())
     }
 }

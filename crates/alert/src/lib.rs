@@ -9,7 +9,8 @@
 //! so nothing is reported twice, nothing is lost with the process, and a webhook that was away for a day hears what is true
 //! then and not all that passed meanwhile.
 //!
-//! An Alertmanager is one more receiver, with a form of its own. It also keeps the silences.
+//! An Alertmanager is one more receiver, with a form of its own. It gets firing and resolved alerts repeatedly, and it
+//! keeps the silences.
 
 mod alert;
 mod alertmanager;
@@ -18,6 +19,7 @@ mod error;
 mod metrics;
 mod payload;
 mod post;
+mod resolved;
 mod source;
 mod webhook;
 

@@ -35,13 +35,18 @@ pub(crate) fn body(alert: &Alert, ended: Option<Timestamp>, url: &str) -> Value 
     })
 }
 
-/// For an Alertmanager: alerts that fire at `now`, or that were over at `ended`.
-pub(crate) fn postable(alerts: &[&Alert], ended: Option<Timestamp>, now: Timestamp, url: &str) -> Value {
-    let end = ended.unwrap_or_else(|| now.saturating_add(LASTS).unwrap_or(now));
-    // It refuses an alert that ends before it begins, as one would after the clock was set back.
-    let one =
-        |alert: &&Alert| described(&Alert { since: alert.since.min(end), ..(*alert).clone() }, &end.to_string(), url);
-    alerts.iter().map(one).collect()
+/// For an Alertmanager: alerts that fire at `now`, or that come with the time at which they were resolved.
+pub(crate) fn postable<'a>(
+    alerts: impl IntoIterator<Item = (&'a Alert, Option<Timestamp>)>,
+    now: Timestamp,
+    url: &str,
+) -> Value {
+    let one = |(alert, ended): (&Alert, Option<Timestamp>)| {
+        let end = ended.unwrap_or_else(|| now.saturating_add(LASTS).unwrap_or(now));
+        // It refuses an alert that ends before it begins, as one would after the clock was set back.
+        described(&Alert { since: alert.since.min(end), ..alert.clone() }, &end.to_string(), url)
+    };
+    alerts.into_iter().map(one).collect()
 }
 
 fn described(alert: &Alert, end: &str, url: &str) -> Value {

@@ -5,7 +5,8 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use cetcd_http::{Body, Client, Options, Trust};
-use http::{Method, Request, StatusCode, header};
+use http::{Method, Request, Response, StatusCode, header};
+use jiff::{Timestamp, fmt::rfc2822::DateTimeParser};
 use secrecy::{ExposeSecret, SecretString};
 
 use crate::Webhook;
@@ -36,8 +37,8 @@ impl From<cetcd_http::Error> for PostError {
 /// Takes notifications to webhooks.
 #[async_trait]
 pub trait Post: Send + Sync + 'static {
-    /// Posts `body` and waits for the answer.
-    async fn post(&self, webhook: &Webhook, body: Bytes) -> Result<(), PostError>;
+    /// Posts `body`. Returns the time on the receiver's clock, if the response has a `Date` header.
+    async fn post(&self, webhook: &Webhook, body: Bytes) -> Result<Option<Timestamp>, PostError>;
 }
 
 /// HTTP/1.1, TLS by the machine's own trusted roots, no proxy. Redirects are not followed: the token is for one host.
@@ -63,10 +64,10 @@ impl Https {
 
     /// Sends a request, and reads its answer.
     pub(crate) async fn ask(&self, method: Method, url: &Webhook, body: Bytes) -> Result<Bytes, PostError> {
-        Ok(self.send(method, url, body).await?.bytes().await?)
+        Ok(self.send(method, url, body).await?.into_body().bytes().await?)
     }
 
-    async fn send(&self, method: Method, url: &Webhook, body: Bytes) -> Result<Body, PostError> {
+    async fn send(&self, method: Method, url: &Webhook, body: Bytes) -> Result<Response<Body>, PostError> {
         let mut request =
             Request::builder().method(method).uri(url.uri().clone()).header(header::CONTENT_TYPE, "application/json");
         if let Some(token) = &self.token {
@@ -76,13 +77,14 @@ impl Https {
         let wrong =
             |_| PostError::Unreachable("invalid header value (check `bearer_token` in the settings)".to_owned());
         let answer = self.client.send(request.body(body).map_err(wrong)?).await?;
-        if answer.status().is_success() { Ok(answer.into_body()) } else { Err(PostError::Refused(answer.status())) }
+        if answer.status().is_success() { Ok(answer) } else { Err(PostError::Refused(answer.status())) }
     }
 }
 
 #[async_trait]
 impl Post for Https {
-    async fn post(&self, webhook: &Webhook, body: Bytes) -> Result<(), PostError> {
-        self.send(Method::POST, webhook, body).await.map(drop)
+    async fn post(&self, webhook: &Webhook, body: Bytes) -> Result<Option<Timestamp>, PostError> {
+        let response = self.send(Method::POST, webhook, body).await?;
+        Ok(response.headers().get(header::DATE).and_then(|date| DateTimeParser::new().parse_timestamp(date).ok()))
     }
 }

@@ -54,11 +54,13 @@ struct Receiver {
     tries: Mutex<usize>,
     /// How long it takes to answer once it has heard.
     slow: Mutex<Duration>,
+    /// The `Date` of its responses.
+    time: Mutex<Option<Timestamp>>,
 }
 
 #[async_trait]
 impl Post for Receiver {
-    async fn post(&self, _webhook: &Webhook, body: Bytes) -> Result<(), PostError> {
+    async fn post(&self, _webhook: &Webhook, body: Bytes) -> Result<Option<Timestamp>, PostError> {
         *self.tries.lock().unwrap() += 1;
         if let Some(error) = self.answer.lock().unwrap().clone() {
             return Err(error);
@@ -72,7 +74,7 @@ impl Post for Receiver {
         self.heard.lock().unwrap().push(heard);
         let slow = *self.slow.lock().unwrap();
         tokio::time::sleep(slow).await;
-        Ok(())
+        Ok(*self.time.lock().unwrap())
     }
 }
 
@@ -111,8 +113,7 @@ impl Bench {
     /// A delivery that has just started.
     async fn delivery(&self) -> Delivery {
         let webhook = Webhook::parse("http://127.0.0.1:9/hook").unwrap();
-        let (posted, cancel) = (BTreeMap::new(), CancellationToken::new());
-        let mut delivery = Delivery { dependencies: self.dependencies(), webhook, place: 0, posted, cancel };
+        let mut delivery = Delivery::new(self.dependencies(), webhook, 0, CancellationToken::new());
         delivery.load().await.unwrap();
         delivery
     }
@@ -246,16 +247,90 @@ async fn what_a_former_webhook_received_is_forgotten() {
     assert!(bench.store.range(ALERTS).await.unwrap().entries.is_empty());
 }
 
+/// The `endsAt` of a firing alert, and of one that was resolved, by the clock [`At`].
+const FIRING: &str = "1970-01-02T00:01:40Z";
+const RESOLVED: &str = "1970-01-01T00:01:40Z";
+
+fn alertmanager() -> Webhook {
+    Webhook::parse("http://127.0.0.1:9").unwrap().alerts_of_alertmanager()
+}
+
+impl Bench {
+    /// Returns the `endsAt` of each alert that the Alertmanager receives in the next `seconds`.
+    async fn ends_within(&self, seconds: u64) -> Vec<String> {
+        tokio::time::sleep(Duration::from_secs(seconds)).await;
+        self.heard().into_iter().map(|(end, _)| end).collect()
+    }
+
+    /// Starts delivery to an Alertmanager, and returns one second after an alert was first sent as resolved.
+    async fn resolve_one(&self) -> (CancellationToken, JoinHandle<()>) {
+        self.fires(&[ConditionKind::Quorum]);
+        let running = self.run_for(alertmanager());
+        self.ends_within(1).await;
+        self.fires(&[]);
+        assert_eq!(self.ends_within(2).await, [RESOLVED]);
+        running
+    }
+}
+
 #[tokio::test(start_paused = true)]
-async fn an_alertmanager_gets_what_fires_again_each_minute_until_it_is_over() {
+async fn alertmanager_gets_firing_alerts_every_minute() {
     let bench = Bench::new();
-    let _running = bench.run_for(Webhook::parse("http://127.0.0.1:9").unwrap().alerts_of_alertmanager());
-    let ends = |at: &str| (at.to_owned(), "Quorum".to_owned());
-    tokio::time::sleep(Duration::from_secs(1)).await;
+    let _running = bench.run_for(alertmanager());
+    bench.ends_within(1).await;
     bench.fires(&[ConditionKind::Quorum]);
-    tokio::time::sleep(Duration::from_secs(130)).await;
-    assert_eq!(bench.heard(), vec![ends("1970-01-02T00:01:40Z"); 3]);
-    bench.fires(&[]);
-    tokio::time::sleep(Duration::from_secs(130)).await;
-    assert_eq!(bench.heard(), [ends("1970-01-01T00:01:40Z")]);
+    assert_eq!(bench.ends_within(130).await, [FIRING; 3]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn alertmanager_gets_resolved_alerts_for_five_minutes() {
+    let bench = Bench::new();
+    let _running = bench.resolve_one().await;
+    // After 2, 4, 8, 16, 32, 64, 124, 184 and 244 seconds.
+    assert_eq!(bench.ends_within(300).await, [RESOLVED; 9]);
+    assert!(bench.ends_within(600).await.is_empty());
+    assert!(bench.store.range(ALERTS).await.unwrap().entries.is_empty());
+}
+
+#[tokio::test(start_paused = true)]
+async fn resent_alert_ends_by_the_alertmanagers_clock() {
+    let bench = Bench::new();
+    *bench.receiver.time.lock().unwrap() = Some(Timestamp::from_second(40).unwrap());
+    let _running = bench.resolve_one().await;
+    assert_eq!(bench.ends_within(2).await, ["1970-01-01T00:00:40Z"]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn resending_continues_after_a_restart() {
+    let bench = Bench::new();
+    let (cancel, running) = bench.resolve_one().await;
+    cancel.cancel();
+    running.await.unwrap();
+    let _running = bench.run_for(alertmanager());
+    assert_eq!(bench.ends_within(3).await, [RESOLVED]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn resending_outlasts_an_alertmanager_outage() {
+    let bench = Bench::new();
+    let _running = bench.resolve_one().await;
+    *bench.receiver.answer.lock().unwrap() = Some(PostError::Unreachable("refused".to_owned()));
+    bench.ends_within(600).await;
+    *bench.receiver.answer.lock().unwrap() = None;
+    assert_eq!(bench.ends_within(600).await, [RESOLVED]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn alert_that_fires_again_is_not_resent_as_resolved() {
+    let bench = Bench::new();
+    let _running = bench.resolve_one().await;
+    bench.fires(&[ConditionKind::Quorum]);
+    assert_eq!(bench.ends_within(70).await, [FIRING; 2]);
+}
+
+#[test]
+fn record_of_a_firing_alert_is_the_bare_alert() {
+    let stored = records::encode(&alert(ConditionKind::Quorum));
+    let record: Record = serde_json::from_slice(&stored).unwrap();
+    assert_eq!((record.ended, records::encode(&record)), (None, stored));
 }

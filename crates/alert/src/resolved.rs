@@ -1,0 +1,62 @@
+//! Resolved alerts, which an Alertmanager gets repeatedly for five minutes, as its `docs/alerts_api.md` asks.
+//!
+//! One notification is not enough. If its `endsAt` is in the future by the Alertmanager's clock, the Alertmanager takes the
+//! alert for firing and keeps the later `endsAt` that it already has (`Alert.Merge`), which is a day away.
+
+use std::time::Duration;
+
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use tokio::time::Instant;
+
+use crate::Alert;
+
+/// How long a resolved alert is sent again.
+const RESEND_FOR: Duration = Duration::from_secs(300);
+/// The pause between two notifications doubles from the first of these to the second.
+const SHORTEST_PAUSE: Duration = Duration::from_secs(2);
+const LONGEST_PAUSE: Duration = Duration::from_secs(60);
+
+/// The stored record of the last notification about an alert.
+#[derive(Serialize, Deserialize)]
+pub(crate) struct Record {
+    #[serde(flatten)]
+    pub alert: Alert,
+    /// When the alert was resolved. Absent while it fires.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ended: Option<Timestamp>,
+}
+
+impl cetcd_store::records::Decode for Record {}
+
+/// A resolved alert and the schedule of its notifications. A restart starts the schedule again.
+#[derive(Clone)]
+pub(crate) struct Resolved {
+    pub alert: Alert,
+    ended: Timestamp,
+    first_sent: Instant,
+    next: Instant,
+}
+
+impl Resolved {
+    pub fn new(alert: Alert, ended: Timestamp) -> Self {
+        let now = Instant::now();
+        Self { alert, ended, first_sent: now, next: now + SHORTEST_PAUSE }
+    }
+
+    pub fn is_due(&self) -> bool {
+        Instant::now() >= self.next
+    }
+
+    /// Returns the `endsAt` to send: never later than a time that the receiver's clock has already shown.
+    pub fn end(&self, receiver_time: Option<Timestamp>) -> Timestamp {
+        receiver_time.map_or(self.ended, |time| time.min(self.ended))
+    }
+
+    /// Schedules the notification after one that was delivered. Returns false if that was the last.
+    pub fn schedule_next(&mut self) -> bool {
+        let now = Instant::now();
+        self.next = now + (now - self.first_sent).clamp(SHORTEST_PAUSE, LONGEST_PAUSE);
+        self.next <= self.first_sent + RESEND_FOR
+    }
+}
