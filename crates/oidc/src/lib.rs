@@ -5,22 +5,23 @@
 //! when a token needs them, and kept.
 
 mod crypto;
+mod discovery;
 mod login;
+mod transport;
 
 use std::{
     collections::{BTreeMap, HashMap},
     net::IpAddr,
-    sync::{Arc, LazyLock, Mutex, PoisonError},
-    time::Duration,
+    sync::{Arc, Mutex, PoisonError},
 };
 
-use cetcd_http::{Bytes, Options, Request, Trust, blocking, header, require_success};
 use jiff::{SignedDuration, Timestamp};
 use jsonwebtoken::{DecodingKey, Validation, decode, decode_header, errors::ErrorKind, jwk::JwkSet};
-use secrecy::{ExposeSecret, SecretString};
-use serde::{Deserialize, de::DeserializeOwned};
+use serde::Deserialize;
 
+pub use discovery::Access;
 pub use login::{Client, Code};
+pub use transport::{Ask, Authorization, Question};
 
 /// How long fetched keys are good.
 const KEPT: SignedDuration = SignedDuration::from_hours(1);
@@ -28,12 +29,6 @@ const KEPT: SignedDuration = SignedDuration::from_hours(1);
 const AGAIN: SignedDuration = SignedDuration::from_secs(10);
 /// How far a provider's clock may be off.
 const LEEWAY: f64 = 60.0;
-/// How long a provider may take.
-const LIMIT: Duration = Duration::from_secs(5);
-/// The most that a provider's answer may have, in bytes.
-const MOST: u64 = 1 << 20;
-/// Where an issuer says where its keys are.
-const DISCOVERY: &str = "/.well-known/openid-configuration";
 
 /// What a provider says of whoever has its token.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -63,33 +58,23 @@ pub enum Error {
     /// The token is not one of the provider's, not for this service, or not good now.
     #[error("the identity provider's token was rejected: {0}")]
     Refused(String),
+    /// The provider did not exchange the code of a browser's login for a token.
+    #[error("the identity provider did not complete the sign-in: {0}")]
+    Exchange(String),
 }
-
-/// What a provider is asked.
-#[derive(Debug, Clone, Copy)]
-pub struct Question<'a> {
-    /// Where.
-    pub url: &'a str,
-    /// The form that is posted; none where it is only read.
-    pub form: Option<&'a [(&'a str, &'a str)]>,
-    /// By which client, where it has a secret.
-    pub client: Option<(&'a str, &'a SecretString)>,
-}
-
-/// Asks a provider. Blocks.
-pub type Ask = Box<dyn Fn(Question<'_>) -> Result<Vec<u8>, String> + Send + Sync>;
 
 /// The providers that the settings name.
 pub struct Providers {
     issuers: BTreeMap<String, String>,
     audience: String,
     clients: BTreeMap<String, Client>,
+    access: BTreeMap<String, Access>,
     ask: Ask,
     keys: Mutex<HashMap<String, Known>>,
     doors: Mutex<HashMap<String, login::Known>>,
 }
 
-/// The keys of one issuer.
+/// The keys of one provider.
 #[derive(Clone)]
 struct Known {
     since: Timestamp,
@@ -105,14 +90,15 @@ impl std::fmt::Debug for Providers {
 impl Providers {
     /// Providers by their names, each with its issuer, whose tokens have to be for `audience`.
     pub fn new(issuers: BTreeMap<String, String>, audience: &str) -> Self {
-        Self::with_ask(issuers, audience, https())
+        Self::with_ask(issuers, audience, Box::new(transport::send))
     }
 
     /// The same, with another way to them.
     pub fn with_ask(issuers: BTreeMap<String, String>, audience: &str, ask: Ask) -> Self {
         crypto::install();
         let audience = audience.to_owned();
-        Self { issuers, audience, clients: BTreeMap::new(), ask, keys: Mutex::default(), doors: Mutex::default() }
+        let (clients, access) = Default::default();
+        Self { issuers, audience, clients, access, ask, keys: Mutex::default(), doors: Mutex::default() }
     }
 
     /// What a token of `provider` says, where it is good at `now`. Blocks while its keys are fetched.
@@ -122,7 +108,7 @@ impl Providers {
     pub fn verify(&self, provider: &str, token: &str, now: Timestamp) -> Result<Claims, Error> {
         let issuer = self.issuer(provider)?;
         let header = decode_header(token).map_err(refused)?;
-        let key = self.key(issuer, header.kid.as_deref(), now)?;
+        let key = self.key(provider, header.kid.as_deref(), now)?;
         let mut wanted = Validation::new(header.alg);
         wanted.set_issuer(&[issuer]);
         // A person's token is for the client by which they logged in.
@@ -154,7 +140,7 @@ impl Providers {
     }
 
     /// The key that a token names; where it names none, the only one that there is.
-    fn key(&self, issuer: &str, id: Option<&str>, now: Timestamp) -> Result<DecodingKey, Error> {
+    fn key(&self, provider: &str, id: Option<&str>, now: Timestamp) -> Result<DecodingKey, Error> {
         let find = |known: &Known| {
             let found = match (id, known.keys.keys.as_slice()) {
                 (Some(id), _) => known.keys.find(id),
@@ -163,16 +149,16 @@ impl Providers {
             };
             found.and_then(|key| DecodingKey::from_jwk(key).ok())
         };
-        let known = self.keys.lock().unwrap_or_else(PoisonError::into_inner).get(issuer).cloned();
+        let known = self.keys.lock().unwrap_or_else(PoisonError::into_inner).get(provider).cloned();
         let age = known.as_ref().map(|known| now.duration_since(known.since));
         let found = known.as_ref().and_then(find);
         let is_fresh = age.is_some_and(|age| age < if found.is_some() { KEPT } else { AGAIN });
         if !is_fresh {
-            match self.fetch_keys(issuer) {
+            match self.fetch_keys(provider) {
                 Ok(keys) => {
                     let renewed = Known { since: now, keys: Arc::new(keys) };
                     let found = find(&renewed);
-                    self.keys.lock().unwrap_or_else(PoisonError::into_inner).insert(issuer.to_owned(), renewed);
+                    self.keys.lock().unwrap_or_else(PoisonError::into_inner).insert(provider.to_owned(), renewed);
                     return found.ok_or_else(|| Error::Refused("it is signed by an unknown key".to_owned()));
                 }
                 // What was good an hour ago is no worse for the provider being away.
@@ -183,37 +169,6 @@ impl Providers {
             }
         }
         found.ok_or_else(|| Error::Refused("it is signed by an unknown key".to_owned()))
-    }
-
-    fn fetch_keys(&self, issuer: &str) -> Result<JwkSet, Error> {
-        let keys = self.discover(issuer)?.jwks_uri;
-        self.read(Question { url: &keys, form: None, client: None })
-    }
-
-    /// What the provider says of itself.
-    fn discover(&self, issuer: &str) -> Result<Discovered, Error> {
-        let url = format!("{}{DISCOVERY}", issuer.trim_end_matches('/'));
-        let discovered: Discovered = self.read(Question { url: &url, form: None, client: None })?;
-        let wrong = |reason: String| Error::Unreachable { url: url.clone(), reason };
-        if discovered.issuer != issuer {
-            return Err(wrong(format!("the discovery document names a different issuer, `{}`", discovered.issuer)));
-        }
-        let places = [
-            Some(&discovered.jwks_uri),
-            discovered.authorization_endpoint.as_ref(),
-            discovered.token_endpoint.as_ref(),
-        ];
-        if let Some(open) = places.into_iter().flatten().find(|place| !is_private(place)) {
-            return Err(wrong(format!("the discovery document contains the URL `{open}`, which does not use HTTPS")));
-        }
-        Ok(discovered)
-    }
-
-    fn read<T: DeserializeOwned>(&self, question: Question<'_>) -> Result<T, Error> {
-        let failed = |reason: String| Error::Unreachable { url: question.url.to_owned(), reason };
-        let text = (self.ask)(question).map_err(failed)?;
-        serde_json::from_slice(&text)
-            .map_err(|_| failed("the response is not a valid OpenID Connect JSON document".to_owned()))
     }
 }
 
@@ -235,17 +190,6 @@ fn refused(error: jsonwebtoken::errors::Error) -> Error {
     })
 }
 
-/// What is read of a provider's description of itself.
-#[derive(Deserialize)]
-struct Discovered {
-    issuer: String,
-    jwks_uri: String,
-    /// Where its users log in.
-    authorization_endpoint: Option<String>,
-    /// Where a login's code is exchanged for a token.
-    token_endpoint: Option<String>,
-}
-
 /// What is read of a token.
 #[derive(Deserialize)]
 struct Said {
@@ -265,36 +209,11 @@ enum Audience {
 /// Whether no one between can change what a URL answers: https, or http on this machine.
 pub fn is_private(url: &str) -> bool {
     let Some(rest) = url.strip_prefix("http://") else { return url.starts_with("https://") };
-    let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let authority = rest.split(['/', '?', '#']).next().unwrap_or_default();
+    let host = authority.rsplit('@').next().unwrap_or_default();
     let name = host.strip_prefix('[').and_then(|host| host.split(']').next());
     let name = name.unwrap_or_else(|| host.split(':').next().unwrap_or_default());
     name == "localhost" || name.parse::<IpAddr>().is_ok_and(|ip| ip.is_loopback())
-}
-
-/// Asks over HTTPS and follows no redirects. Most services have no provider, so the machine's CAs are read on first use.
-fn https() -> Ask {
-    let client = LazyLock::new(|| {
-        blocking::Client::new(Options {
-            trust: Trust::system(),
-            proxies: cetcd_http::Proxies::FirstSet,
-            total_timeout: Some(LIMIT),
-            max_body_bytes: Some(MOST),
-            ..Options::default()
-        })
-    });
-    Box::new(move |question| {
-        let response = request(question).and_then(|request| client.fetch(request)).and_then(require_success);
-        response.map(|response| response.into_body().into()).map_err(|error| error.to_string())
-    })
-}
-
-fn request(Question { url, form, client }: Question<'_>) -> cetcd_http::Result<Request<Bytes>> {
-    let Some(form) = form else { return Ok(Request::get(url).body(Bytes::new())?) };
-    let mut request = Request::post(url).header(header::CONTENT_TYPE, "application/x-www-form-urlencoded");
-    if let Some((id, secret)) = client {
-        request = request.header(header::AUTHORIZATION, login::basic(id, secret.expose_secret()));
-    }
-    Ok(request.body(login::encode_form(form).into())?)
 }
 
 #[cfg(test)]

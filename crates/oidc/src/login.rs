@@ -2,13 +2,11 @@
 
 use std::sync::PoisonError;
 
-use base64::{Engine, prelude::BASE64_STANDARD};
 use jiff::Timestamp;
-use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
-use secrecy::SecretString;
+use secrecy::{ExposeSecret, SecretString};
 use serde::Deserialize;
 
-use crate::{AGAIN, Discovered, Error, KEPT, Providers, Question};
+use crate::{AGAIN, Authorization, Error, KEPT, Providers, Question, discovery::Discovered, transport::oauth_error};
 
 /// What this service is to a provider by which people sign in.
 #[derive(Debug, Clone)]
@@ -40,21 +38,8 @@ pub(crate) struct Known {
 struct Door {
     authorization: String,
     token: String,
-}
-
-/// Credentials as HTTP has them. Each half is encoded before, so that the colon between them is the only one.
-pub(crate) fn basic(id: &str, secret: &str) -> String {
-    let [id, secret] = [id, secret].map(|half| utf8_percent_encode(half, NON_ALPHANUMERIC).to_string());
-    format!("Basic {}", BASE64_STANDARD.encode(format!("{id}:{secret}")))
-}
-
-/// Encodes fields as `application/x-www-form-urlencoded`.
-pub(crate) fn encode_form(fields: &[(&str, &str)]) -> String {
-    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_');
-    let encode = |(name, value): &(&str, &str)| {
-        format!("{}={}", utf8_percent_encode(name, ESCAPED), utf8_percent_encode(value, ESCAPED))
-    };
-    fields.iter().map(encode).collect::<Vec<_>>().join("&")
+    /// Whether the token endpoint accepts a client's secret in the form and not in a Basic header.
+    secret_in_form: bool,
 }
 
 impl Providers {
@@ -75,38 +60,58 @@ impl Providers {
     /// The provider's token for a login, which [`verify`](Self::verify) takes. Blocks.
     ///
     /// # Errors
-    /// [`Error::Refused`] where the code is not good (any more).
+    /// [`Error::Exchange`] if the provider refuses the code or the client.
     pub fn redeem(&self, provider: &str, login: Code<'_>, now: Timestamp) -> Result<String, Error> {
         #[derive(Deserialize)]
         struct Given {
             id_token: String,
         }
         let client = self.clients.get(provider).ok_or_else(|| Error::UnknownProvider(provider.to_owned()))?;
-        let url = self.door(provider, now)?.token;
-        let form = [
+        let door = self.door(provider, now)?;
+        let mut form = vec![
             ("grant_type", "authorization_code"),
             ("code", login.code),
             ("code_verifier", login.verifier),
             ("redirect_uri", login.redirect_uri),
-            ("client_id", &client.id),
         ];
-        let secret = client.secret.as_ref().map(|secret| (client.id.as_str(), secret));
-        let answer = (self.ask)(Question { url: &url, form: Some(&form), client: secret }).map_err(Error::Refused)?;
-        let given: Given = serde_json::from_slice(&answer)
-            .map_err(|_| Error::Refused("the token endpoint's response has no `id_token`".to_owned()))?;
-        Ok(given.id_token)
+        let secret = client.secret.as_ref();
+        let authorization =
+            secret.filter(|_| !door.secret_in_form).map(|secret| Authorization::Basic(&client.id, secret));
+        // Okta takes a `client_id` beside a Basic header for a second set of credentials, and refuses the request.
+        if authorization.is_none() {
+            form.push(("client_id", &client.id));
+            form.extend(secret.map(|secret| ("client_secret", secret.expose_secret())));
+        }
+        let trust = self.trust(provider).map_err(Error::Exchange)?;
+        let question = Question { url: &door.token, form: Some(&form), authorization, trust: trust.as_ref() };
+        let response = (self.ask)(question).map_err(|error| Error::Exchange(error.to_string()))?;
+        let status = response.status();
+        match serde_json::from_slice(response.body()) {
+            Ok(Given { id_token }) if status.is_success() => Ok(id_token),
+            _ => Err(Error::Exchange(
+                oauth_error(response.body(), secret)
+                    .unwrap_or_else(|| format!("its token endpoint returned {status} without an `id_token`")),
+            )),
+        }
     }
 
     fn door(&self, provider: &str, now: Timestamp) -> Result<Door, Error> {
         let issuer = self.issuer(provider)?;
         let doors = || self.doors.lock().unwrap_or_else(PoisonError::into_inner);
         let is_good = |known: &&Known| now.duration_since(known.since) < if known.found.is_ok() { KEPT } else { AGAIN };
-        if let Some(known) = doors().get(issuer).filter(is_good) {
+        if let Some(known) = doors().get(provider).filter(is_good) {
             return known.found.clone();
         }
-        let found = self.discover(issuer).and_then(|discovered| match discovered {
-            Discovered { authorization_endpoint: Some(authorization), token_endpoint: Some(token), .. } => {
-                Ok(Door { authorization, token })
+        let found = self.discover(provider).and_then(|discovered| match discovered {
+            Discovered {
+                authorization_endpoint: Some(authorization),
+                token_endpoint: Some(token),
+                token_endpoint_auth_methods_supported: methods,
+                ..
+            } => {
+                let supports = |method: &str| methods.iter().flatten().any(|supported| supported == method);
+                let secret_in_form = supports("client_secret_post") && !supports("client_secret_basic");
+                Ok(Door { authorization, token, secret_in_form })
             }
             _ => Err(Error::Unreachable {
                 url: issuer.clone(),
@@ -115,7 +120,7 @@ impl Providers {
                         .to_owned(),
             }),
         });
-        doors().insert(issuer.clone(), Known { since: now, found: found.clone() });
+        doors().insert(provider.to_owned(), Known { since: now, found: found.clone() });
         found
     }
 }

@@ -2,14 +2,22 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use base64::{Engine, engine::general_purpose::URL_SAFE_NO_PAD};
+use base64::{
+    Engine,
+    engine::general_purpose::{STANDARD, URL_SAFE_NO_PAD},
+};
+use cetcd_http::{Bytes, Response};
 use ring::{
     rand::SystemRandom,
     signature::{ECDSA_P256_SHA256_FIXED_SIGNING, EcdsaKeyPair, KeyPair},
 };
+use secrecy::SecretString;
 use serde_json::{Value, json};
 
-use super::*;
+use super::{
+    discovery::{DISCOVERY, is_below},
+    *,
+};
 
 const ISSUER: &str = "https://login.example.com";
 
@@ -49,11 +57,11 @@ impl Login {
                     json!({ "keys": [key] })
                 }
                 Some("/token") if question.form.is_some_and(|form| form.contains(&("code", "good"))) => {
-                    json!({ "id_token": question.client.map(|(id, _)| id) })
+                    json!({ "id_token": "signed" })
                 }
-                _ => return Err("not found".to_owned()),
+                _ => return Ok(response(404, &json!({}))),
             };
-            Ok(answer.to_string().into_bytes())
+            Ok(response(200, &answer))
         };
         let issuers = BTreeMap::from([("ci".to_owned(), ISSUER.to_owned())]);
         Providers::with_ask(issuers, "cetcd", Box::new(ask))
@@ -65,6 +73,10 @@ impl Login {
         let signature = self.pair.sign(&SystemRandom::new(), signed.as_bytes()).unwrap();
         format!("{signed}.{}", URL_SAFE_NO_PAD.encode(signature.as_ref()))
     }
+}
+
+fn response(status: u16, body: &Value) -> Response<Bytes> {
+    Response::builder().status(status).body(body.to_string().into()).unwrap()
 }
 
 fn header() -> Value {
@@ -135,7 +147,13 @@ fn keys_come_by_https_or_from_this_machine() {
     for good in ["https://a.example", "http://127.0.0.1:80/x", "http://localhost", "http://[::1]:9/"] {
         assert!(is_private(good), "{good}");
     }
-    for bad in ["http://a.example", "http://127.0.0.1.example", "ftp://localhost", "http://localhost@a.example/"] {
+    for bad in [
+        "http://a.example",
+        "http://127.0.0.1.example",
+        "ftp://localhost",
+        "http://localhost@a.example/",
+        "http://localhost:80@a.example/",
+    ] {
         assert!(!is_private(bad), "{bad}");
     }
 }
@@ -147,24 +165,142 @@ fn a_code_is_exchanged_at_the_provider_as_its_client() {
     let providers = login.providers().with_clients([("ci".to_owned(), client)]);
     assert_eq!(providers.authorization_endpoint("ci", now()).unwrap(), format!("{ISSUER}/auth"));
     let code = |code| Code { code, verifier: "v", redirect_uri: "https://cetcd.example.com/sign-in" };
-    assert_eq!(providers.redeem("ci", code("good"), now()).unwrap(), "console");
-    assert!(matches!(providers.redeem("ci", code("used"), now()), Err(Error::Refused(_))));
+    assert_eq!(providers.redeem("ci", code("good"), now()).unwrap(), "signed");
+    assert!(matches!(providers.redeem("ci", code("used"), now()), Err(Error::Exchange(_))));
     assert!(matches!(providers.redeem("other", code("good"), now()), Err(Error::UnknownProvider(_))));
 }
 
-#[test]
-fn an_id_and_a_secret_are_one_header_whatever_is_in_them() {
-    assert_eq!(login::basic("a:b", "c d"), "Basic YSUzQWI6YyUyMGQ=");
+/// The URL, the `Authorization` header and the body of each request.
+type Sent = Arc<Mutex<Vec<(String, Option<String>, String)>>>;
+
+/// Returns the providers `ci` and `other`, which have the same issuer. Its discovery document has `fields` in place of
+/// the usual ones, and every other URL returns `rest`.
+fn recording(fields: &Value, rest: (u16, Value)) -> (Providers, Sent) {
+    let mut document = json!({
+        "issuer": ISSUER,
+        "jwks_uri": format!("{ISSUER}/keys"),
+        "authorization_endpoint": format!("{ISSUER}/auth"),
+        "token_endpoint": format!("{ISSUER}/token"),
+    });
+    document.as_object_mut().unwrap().extend(fields.as_object().unwrap().clone());
+    let sent = Sent::default();
+    let log = Arc::clone(&sent);
+    let ask = move |question: Question<'_>| {
+        let request = transport::request(question)?;
+        let authorization = request.headers().get("authorization").map(|value| value.to_str().unwrap().to_owned());
+        let body = String::from_utf8(request.body().to_vec()).unwrap();
+        log.lock().unwrap().push((question.url.to_owned(), authorization, body));
+        Ok(if question.url.ends_with(DISCOVERY) { response(200, &document) } else { response(rest.0, &rest.1) })
+    };
+    let issuers = ["ci", "other"].map(|name| (name.to_owned(), ISSUER.to_owned()));
+    (Providers::with_ask(issuers.into(), "cetcd", Box::new(ask)), sent)
+}
+
+fn redeem(providers: Providers, secret: Option<&str>) -> Result<String, Error> {
+    let client = Client { id: "my-app".to_owned(), secret: secret.map(SecretString::from) };
+    let code = Code { code: "a&b=c+d é", verifier: "v", redirect_uri: "r" };
+    providers.with_clients([("ci".to_owned(), client)]).redeem("ci", code, now())
 }
 
 #[test]
-fn token_request_is_a_form_with_basic_authentication() {
-    let secret = SecretString::from("secret");
-    let form = [("grant_type", "authorization_code"), ("code", "a&b=c+d é")];
-    let question = Question { url: "https://idp.example/token", form: Some(&form), client: Some(("id", &secret)) };
-    let request = crate::request(question).unwrap();
+fn client_credentials_are_sent_in_exactly_one_place() {
+    let both = json!(["client_secret_post", "client_secret_basic"]);
+    for (methods, secret, basic, fields) in [
+        (Value::Null, Some("gloas-a_b.c~d"), Some("my-app:gloas-a_b.c~d"), ""),
+        (both.clone(), Some("a:b+c%"), Some("my-app:a%3Ab%2Bc%25"), ""),
+        (both, None, None, "&client_id=my-app"),
+        (json!(["client_secret_post"]), Some("a+b"), None, "&client_id=my-app&client_secret=a%2Bb"),
+    ] {
+        let document = json!({ "token_endpoint_auth_methods_supported": methods });
+        let (providers, sent) = recording(&document, (200, json!({ "id_token": "signed" })));
+        assert_eq!(redeem(providers, secret).unwrap(), "signed");
+        let (_, authorization, body) = sent.lock().unwrap().pop().unwrap();
+        assert_eq!(authorization, basic.map(|pair| format!("Basic {}", STANDARD.encode(pair))));
+        let form = "grant_type=authorization_code&code=a%26b%3Dc%2Bd%20%C3%A9&code_verifier=v&redirect_uri=r";
+        assert_eq!(body, format!("{form}{fields}"));
+    }
+}
+
+#[test]
+fn failed_exchange_reports_the_providers_description() {
+    let described = |description: &str| json!({ "error": "invalid_client", "error_description": description });
+    for (status, body, reason) in [
+        (401, described("Unknown client."), "invalid_client: Unknown client.".to_owned()),
+        (200, json!({ "error": "bad_code" }), "bad_code".to_owned()),
+        (400, described("s+cret\nor s%2Bcret"), "invalid_client: [redacted] or [redacted]".to_owned()),
+        (400, described(&"x".repeat(9000)), format!("invalid_client: {}", "x".repeat(484))),
+        (502, json!("down"), "its token endpoint returned 502 Bad Gateway without an `id_token`".to_owned()),
+    ] {
+        let (providers, _) = recording(&json!({}), (status, body));
+        assert_eq!(redeem(providers, Some("s+cret")), Err(Error::Exchange(reason)));
+    }
+}
+
+#[test]
+fn token_request_is_a_posted_form() {
+    let question = Question { url: ISSUER, form: Some(&[("a", "b")]), authorization: None, trust: None };
+    let request = transport::request(question).unwrap();
     assert_eq!(request.method(), "POST");
     assert_eq!(request.headers()["content-type"], "application/x-www-form-urlencoded");
-    assert_eq!(request.headers()["authorization"], "Basic aWQ6c2VjcmV0");
-    assert_eq!(request.body(), "grant_type=authorization_code&code=a%26b%3Dc%2Bd%20%C3%A9");
+}
+
+/// Gives the provider `ci` a token file with this content.
+fn with_token(providers: Providers, content: &str) -> (Providers, tempfile::NamedTempFile) {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    std::fs::write(&file, content).unwrap();
+    let access = Access { token_file: Some(file.path().to_owned()), ca_file: None };
+    (providers.with_access([("ci".to_owned(), access)]), file)
+}
+
+fn tokens(sent: &Sent) -> Vec<(String, Option<String>)> {
+    sent.lock().unwrap().drain(..).map(|(url, authorization, _)| (url, authorization)).collect()
+}
+
+#[test]
+fn discovery_token_goes_only_to_its_issuer() {
+    let bearer = Some("Bearer abc".to_owned());
+    let (discovery, own_keys) = (format!("{ISSUER}{DISCOVERY}"), format!("{ISSUER}/keys"));
+    for (named, fetched, token) in [
+        (own_keys.as_str(), own_keys.clone(), bearer.clone()),
+        ("https://cdn.example.com/keys", "https://cdn.example.com/keys".to_owned(), None),
+        ("https://192.0.2.1:6443/openid/v1/jwks", format!("{ISSUER}/openid/v1/jwks"), bearer.clone()),
+    ] {
+        let (providers, sent) = recording(&json!({ "jwks_uri": named }), (200, json!({ "keys": [] })));
+        let (providers, _file) = with_token(providers, "abc\r\n");
+        providers.fetch_keys("ci").unwrap();
+        assert_eq!(tokens(&sent), [(discovery.clone(), bearer.clone()), (fetched, token)]);
+        providers.fetch_keys("other").unwrap();
+        assert_eq!(tokens(&sent), [(discovery.clone(), None), (named.to_owned(), None)]);
+    }
+}
+
+#[test]
+fn discovery_token_is_not_sent_to_the_token_endpoint() {
+    let (providers, sent) = recording(&json!({}), (200, json!({ "id_token": "signed" })));
+    let (providers, _file) = with_token(providers, "abc");
+    redeem(providers, None).unwrap();
+    assert_eq!(tokens(&sent).pop(), Some((format!("{ISSUER}/token"), None)));
+}
+
+#[test]
+fn lookalike_urls_are_not_below_the_issuer() {
+    assert!(is_below("https://a.example/one/", "https://a.example/one/keys"));
+    for suffix in [".b.example/keys", ":8443/keys", "@b.example/keys"] {
+        assert!(!is_below("https://a.example", &format!("https://a.example{suffix}")), "{suffix}");
+    }
+    for path in ["two/keys", "one-more/keys", "one/../two/keys", "one/%2E./two/keys"] {
+        assert!(!is_below("https://a.example/one", &format!("https://a.example/{path}")), "{path}");
+    }
+}
+
+#[test]
+fn token_file_is_read_for_each_fetch() {
+    let (providers, sent) = recording(&json!({}), (200, json!({ "keys": [] })));
+    let (providers, file) = with_token(providers, "two\ntokens");
+    let error = providers.fetch_keys("ci").unwrap_err().to_string();
+    assert!(error.contains("`identity.discovery.ci.token_file` cannot be used"), "{error}");
+    assert!(tokens(&sent).is_empty());
+    std::fs::write(&file, "rotated").unwrap();
+    providers.fetch_keys("ci").unwrap();
+    assert_eq!(tokens(&sent)[0].1.as_deref(), Some("Bearer rotated"));
 }

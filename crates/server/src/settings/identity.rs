@@ -1,10 +1,10 @@
 //! Identity providers whose tokens are taken for roles.
 
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::{Result, bail};
 use cetcd_gateway::Offer;
-use cetcd_oidc::Client;
+use cetcd_oidc::{Access, Client};
 use secrecy::SecretString;
 use serde::Deserialize;
 
@@ -21,6 +21,18 @@ pub struct Identity {
     pub audience: String,
     /// Providers by which people sign in to the console, by their names in `providers`.
     pub sign_in: BTreeMap<String, SignInBy>,
+    /// Credentials and CAs for reading providers' discovery documents and keys, by their names in `providers`.
+    pub discovery: BTreeMap<String, Discovery>,
+}
+
+/// The files that are needed to reach a provider, such as a Kubernetes API server.
+#[derive(Debug, Clone, Default, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+pub struct Discovery {
+    /// A bearer token, which is sent only to the provider's issuer.
+    pub token_file: Option<PathBuf>,
+    /// CA certificates that are trusted for this provider.
+    pub ca_file: Option<PathBuf>,
 }
 
 /// A provider by which people sign in to the console.
@@ -40,7 +52,12 @@ pub struct SignInBy {
 
 impl Default for Identity {
     fn default() -> Self {
-        Self { providers: Vec::new(), audience: "cetcd".to_owned(), sign_in: BTreeMap::new() }
+        Self {
+            providers: Vec::new(),
+            audience: "cetcd".to_owned(),
+            sign_in: BTreeMap::new(),
+            discovery: BTreeMap::new(),
+        }
     }
 }
 
@@ -65,12 +82,17 @@ impl Identity {
         if let Some(name) = self.sign_in.keys().find(|name| !issuers.contains_key(*name)) {
             bail!("`identity.sign_in.{name}`: `identity.providers` has no provider named `{name}`");
         }
+        if let Some(name) = self.discovery.keys().find(|name| !issuers.contains_key(*name)) {
+            bail!("`identity.discovery.{name}`: `identity.providers` has no provider named `{name}`");
+        }
         if let Some((name, _)) = self.sign_in.iter().find(|(_, by)| by.client_id.is_empty() || by.role.is_empty()) {
             bail!("`identity.sign_in.{name}` needs a `client_id` and a `role`");
         }
         let client = |by: &SignInBy| Client { id: by.client_id.clone(), secret: by.client_secret.clone() };
         let clients = self.sign_in.iter().map(|(name, by)| (name.clone(), client(by)));
-        Ok(cetcd_oidc::Providers::new(issuers, &self.audience).with_clients(clients))
+        let access = self.discovery.clone().into_iter();
+        let access = access.map(|(name, Discovery { token_file, ca_file })| (name, Access { token_file, ca_file }));
+        Ok(cetcd_oidc::Providers::new(issuers, &self.audience).with_clients(clients).with_access(access))
     }
 
     /// What the console's sign-in offers.

@@ -26,6 +26,9 @@ const PATHS: [&str; 14] = [
     "tls.key",
 ];
 
+/// Every string below this table is a path.
+const PATH_TABLE: &str = "identity.discovery.";
+
 /// Unlike a key or a token, a password may start or end with a space.
 const PASSWORD: &str = "prometheus.external.password";
 
@@ -40,7 +43,7 @@ pub fn normalize(name: &str, value: &mut Value) -> Result<()> {
         }
         Value::Array(items) => items.iter_mut().try_for_each(|item| normalize(name, item))?,
         Value::String(text) if KEYWORDS.contains(&name) => *text = keyword(text),
-        Value::String(text) if PATHS.contains(&name) => {
+        Value::String(text) if PATHS.contains(&name) || name.starts_with(PATH_TABLE) => {
             let path = cetcd_text::path(text).with_context(|| format!("cannot use `{name}`"))?;
             path.to_str().with_context(|| format!("cannot use `{name}`: HOME must be UTF-8 text"))?.clone_into(text);
         }

@@ -171,7 +171,9 @@ fn untrusted(error: cetcd_oidc::Error) -> Error {
             tracing::warn!(%error, "cannot verify an OIDC token");
             (Code::ResourceUnavailable, format!("无法从 {url} 读取身份提供商的配置或密钥，请稍后重试"))
         }
-        Failed::Refused(reason) => (Code::AuthFailureTokenFailure, format!("身份提供商的 token 被拒绝：{reason}")),
+        Failed::Refused(reason) | Failed::Exchange(reason) => {
+            (Code::AuthFailureTokenFailure, format!("身份提供商的 token 被拒绝：{reason}"))
+        }
     };
     let text = error.to_string();
     let mut letters = text.chars();
