@@ -11,6 +11,7 @@ import type {
   Etcd,
   EtcdActivity,
   EtcdAdvancedSettings,
+  EtcdAuditDropped,
   EtcdAuditRecord,
   EtcdAutoCompactionSettings,
   EtcdBackup,
@@ -418,6 +419,7 @@ export interface DescribeEtcdAuditLogRequest {
 export interface DescribeEtcdAuditLogResponse {
   Records?: EtcdAuditRecord[] | null
   Next?: string | null
+  Dropped?: EtcdAuditDropped[] | null
   RequestId: string
 }
 

@@ -79,6 +79,14 @@ export interface EtcdAdvancedSettings {
   CustomIPs?: string | null
 }
 
+export interface EtcdAuditDropped {
+  Reason: string
+  Message: string
+  Count: number
+  From: string
+  To: string
+}
+
 export interface EtcdAuditRecord {
   Time: string
   Action: string
@@ -95,6 +103,10 @@ export interface EtcdAuditRecord {
   UserName?: string | null
   InstanceId?: string | null
   DryRun?: boolean | null
+  Actor?: string | null
+  ActorId?: string | null
+  Truncated?: boolean | null
+  Withheld?: boolean | null
 }
 
 export interface EtcdAutoCompactionSettings {

@@ -1,4 +1,4 @@
-// Who asked for which change, and what came of it.
+// Changes and reads of secrets, with their users and results.
 
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { Link, useNavigate, useSearch } from '@tanstack/react-router'
@@ -59,6 +59,11 @@ export function AuditPage() {
           {t('audit.noneHint')}
         </Empty>
       )}
+      {log.data?.pages[0]?.Dropped?.map((dropped) => (
+        <p key={dropped.Reason} className="quiet">
+          <Prose text={t('audit.dropped', { count: dropped.Count, from: dropped.From, to: dropped.To, reason: dropped.Message })} />
+        </p>
+      ))}
       {records.length > 0 && <Records records={records} />}
       {log.hasNextPage && (
         <div className="pages">
@@ -94,6 +99,7 @@ function Records({ records }: { records: EtcdAuditRecord[] }) {
             cell: (record) => (
               <div>
                 {record.UserName ?? record.User} <span className="quiet small">{record.SourceIp}</span>
+                {record.Actor && record.Actor !== record.UserName && <div className="quiet small">{t('audit.actor', { actor: record.Actor })}</div>}
               </div>
             ),
           },
@@ -143,6 +149,7 @@ function Details({ record }: { record: EtcdAuditRecord }) {
         <dd>{record.Milliseconds} ms</dd>
       </dl>
       {record.Parameters && <Code code={indented(record.Parameters)} label={t('explorer.request')} />}
+      {record.Withheld ? <p className="quiet">{t('audit.withheld')}</p> : record.Truncated && <p className="quiet">{t('audit.truncated')}</p>}
     </div>
   )
 }

@@ -1,6 +1,8 @@
 //! `cetcd account`: accounts, on the host of the service. It works on the store itself, whether the service runs or
 //! not; a running one follows within a second.
 
+use std::path::Path;
+
 use anyhow::{Context, Result};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_service::accounts::{Sources, users};
@@ -10,7 +12,7 @@ use ipnet::IpNet;
 use serde_json::json;
 
 use super::{
-    Global,
+    Global, audit,
     keys::{on_host, show},
     output::{Format, inform, print},
 };
@@ -51,14 +53,16 @@ pub enum Accounts {
 
 /// Runs one of them.
 pub fn run(global: &Global, command: Accounts) -> Result<()> {
-    on_host(global, async |state| apply(&state.store, &state.sealer, command, global.output).await)
+    on_host(global, async |state| apply(&global.data_dir(), &state.store, &state.sealer, command, global.output).await)
 }
 
-async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Format) -> Result<()> {
+async fn apply(dir: &Path, store: &dyn Store, sealer: &Sealer, command: Accounts, format: Format) -> Result<()> {
     match command {
         Accounts::Create { name } => {
             let new = users::create_account(store, &SystemEntropy, sealer, &name, SystemClock.now()).await;
             let new = new.context("the account was not created")?;
+            let parameters = json!({ "Account": new.account, "Name": name, "SecretId": new.secret_id });
+            audit::record(dir, "account create", &new.account, parameters);
             show(format, &new)?;
             inform!(
                 "Created account {} with a key pair. Save the secret key now. It will not be shown again.",
@@ -75,10 +79,18 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Accounts, format: Fo
             print(format, &json!(all), &["account", "name", "state", "sources", "created"], rows.collect())?;
         }
         Accounts::Sources { account, allowed, denied } => {
+            let parameters = json!({ "Account": account, "Allow": allowed, "Deny": denied });
             users::set_sources(store, &account, &Sources { allowed, denied }).await?;
+            audit::record(dir, "account sources", &account, parameters);
         }
-        Accounts::Disable { account } => users::set_account_enabled(store, &account, false).await?,
-        Accounts::Enable { account } => users::set_account_enabled(store, &account, true).await?,
+        Accounts::Disable { account } => {
+            users::set_account_enabled(store, &account, false).await?;
+            audit::record(dir, "account disable", &account, json!({ "Account": account }));
+        }
+        Accounts::Enable { account } => {
+            users::set_account_enabled(store, &account, true).await?;
+            audit::record(dir, "account enable", &account, json!({ "Account": account }));
+        }
     }
     Ok(())
 }

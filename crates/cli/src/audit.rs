@@ -1,66 +1,103 @@
-//! `cetcd audit`: who asked for which change.
+//! `cetcd audit`: lists and verifies the audit log. Commands on the host also leave their records through this module.
 
-use std::process::ExitCode;
+use std::{path::Path, process::ExitCode};
 
 use anyhow::{Context, Result};
 use cetcd_api::{Code, actions::DescribeEtcdAuditLogRequest, structures::EtcdAuditRecord};
 use cetcd_client::Reply;
-use cetcd_service::{AuditOptions, audit};
+use cetcd_core::{Clock, backup::Snapshot, clock::SystemClock, shell::quote};
+use cetcd_service::{
+    AuditOptions,
+    audit::{self, Dropped, HostCommand},
+};
 use clap::Subcommand;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::{
     Global,
     client::Client,
-    output::{Format, cells, inform, print_data, print_items, say},
+    output::{Format, cells, inform, print_all, print_data, say},
 };
-use cetcd_server::serve::AUDIT_FILE;
+use cetcd_server::{serve::AUDIT_FILE, system::SystemEntropy};
+
+/// The largest page of DescribeEtcdAuditLog.
+const PAGE: usize = 100;
 
 /// The audit log.
 #[derive(Debug, Subcommand)]
 pub enum Audit {
-    /// List requests that attempted a change, newest first
+    /// List changes and reads of secrets, newest first
     List {
         /// Show only requests about this instance
         #[arg(long, value_name = "ID")]
         instance: Option<String>,
-        /// Show only requests made by the user with this name or numeric ID
+        /// Show only requests made by the user with this name or numeric ID, also through a role
         #[arg(long)]
         user: Option<String>,
+        /// Show only requests made before this time, such as 2026-12-24T18:00:00Z
+        #[arg(long, value_name = "TIME")]
+        before: Option<String>,
         /// Maximum number of records to show
-        #[arg(long, default_value_t = 50, value_parser = super::values::up_to::<100>)]
+        #[arg(long, default_value_t = 50, value_parser = super::values::up_to::<10_000>)]
         limit: u16,
     },
-    /// Verify that no record was changed or removed, and print the last hash of the chain (run on the server)
+    /// Verify the hash chain, and report the records that retention dropped (run on the server)
     Verify,
 }
 
 /// Runs one of them. A log that is not whole is a failure.
 pub fn run(global: &Global, command: &Audit) -> Result<ExitCode> {
     match command {
-        Audit::List { instance, user, limit } => {
+        Audit::List { instance, user, before, limit } => {
             let request = DescribeEtcdAuditLogRequest {
                 instance_id: instance.clone(),
                 user: user.clone(),
-                before: None,
-                limit: Some((*limit).into()),
+                before: before.clone(),
+                limit: None,
             };
-            list(&Client::open(global)?, &request, global.output)?;
+            list(&Client::open(global)?, request, (*limit).into(), global.output)?;
             Ok(ExitCode::SUCCESS)
         }
         Audit::Verify => verify(global),
     }
 }
 
-fn list(client: &Client, request: &DescribeEtcdAuditLogRequest, format: Format) -> Result<()> {
+/// Prints up to `limit` records, and reports the records that were dropped.
+fn list(client: &Client, mut request: DescribeEtcdAuditLogRequest, limit: usize, format: Format) -> Result<()> {
+    let mut records = Vec::new();
+    let last = loop {
+        request.limit = Some((limit - records.len()).min(PAGE) as u64);
+        let page = client.call(&request)?;
+        records.extend(page.items(|f| f.records));
+        // A server of an earlier release may return the same `Next` for ever.
+        if page.next.is_none() || page.next == request.before || records.len() >= limit {
+            break page;
+        }
+        request.before.clone_from(&page.next);
+    };
     let headings = ["time", "user", "from", "action", "outcome", "user name", "instance"];
     let row = |one: &Reply<EtcdAuditRecord>| {
         let [time, user, from, action] = cells!(one; time, user, source_ip, action);
-        let [name, instance] =
-            cells!(one; user_name, instance_id).map(|cell| if cell.is_empty() { "-".to_owned() } else { cell });
-        [time, user, from, action, outcome(one), name, instance]
+        let instance = one.instance_id.clone().unwrap_or_else(|| "-".to_owned());
+        [time, user, from, action, outcome(one), user_name(one), instance]
     };
-    print_items(format, &client.call(request)?, |f| f.records, headings, row)
+    print_all(format, &records, headings, row)?;
+    for dropped in last.dropped.iter().flatten() {
+        inform!("{} records from {} to {} were dropped. {}", dropped.count, dropped.from, dropped.to, dropped.message);
+    }
+    if let Some(next) = last.next.as_ref().filter(|_| format == Format::Table) {
+        inform!("There are older records. To list them, add --before {}", quote(next));
+    }
+    Ok(())
+}
+
+/// The user's name for the table. A caller chooses the name of a role session, so the actor is shown with it.
+fn user_name(record: &EtcdAuditRecord) -> String {
+    match (&record.user_name, &record.actor) {
+        (Some(name), Some(actor)) if name.starts_with("role/") => format!("{name} (by {actor})"),
+        (Some(name), _) | (None, Some(name)) => name.clone(),
+        (None, None) => "-".to_owned(),
+    }
 }
 
 /// The outcome for the table, in which a dry run must not look like a change.
@@ -76,16 +113,54 @@ fn verify(global: &Global) -> Result<ExitCode> {
     let dir = global.data_dir();
     let path = dir.join(AUDIT_FILE);
     let checked = audit::check(&AuditOptions::new(&path)).with_context(|| format!("cannot read {}", path.display()))?;
-    if global.output != Format::Table {
-        print_data(global.output, &json!(checked))?;
-    } else if checked.broken.is_empty() {
-        say!("Verified {} records. The hash chain is intact.", checked.records)?;
-        if let Some(link) = &checked.last_link {
-            say!("last link: {link}")?;
+    if global.output == Format::Table {
+        if checked.broken.is_empty() {
+            say!("Verified {} records. The hash chain is intact.", checked.records)?;
+            if let Some(link) = &checked.last_link {
+                say!("last link: {link}")?;
+            }
         }
+        for Dropped { account, reason, records, from, to } in &checked.dropped {
+            say!("Account {account}: {records} records from {from} to {to} were dropped. {}", reason.english())?;
+        }
+    } else {
+        print_data(global.output, &json!(checked))?;
+    }
+    if checked.start_is_missing {
+        inform!(
+            "warning: the oldest records are missing. An earlier release rotated them out, or they were removed by hand."
+        );
+    }
+    if let Some(time) = checked.found_broken_at {
+        inform!(
+            "warning: the hash chain was broken when the log was rotated at {time}. Older records may have been changed."
+        );
     }
     for place in &checked.broken {
-        inform!("{place}: the hash chain is broken. A record was changed or removed here.");
+        inform!("{place}: the hash chain is broken. A record was changed, added or removed here.");
     }
     Ok(if checked.broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Records a command that changed the state in `dir` or read secrets from it. A failure is only a warning, because these
+/// commands must work on a full disk.
+pub fn record(dir: &Path, name: &str, account: &str, parameters: Value) {
+    record_in(dir, name, account, "", parameters);
+}
+
+/// Like [`record`], for a command about one snapshot.
+pub fn record_snapshot(dir: &Path, name: &str, snapshot: &Snapshot) {
+    let parameters = json!({ "InstanceId": snapshot.instance, "Name": snapshot.name });
+    record_in(dir, name, &snapshot.account, &snapshot.region, parameters);
+}
+
+fn record_in(dir: &Path, name: &str, account: &str, region: &str, parameters: Value) {
+    let uid = rustix::process::getuid().as_raw();
+    let login =
+        ["SUDO_USER", "USER"].iter().find_map(|name| std::env::var(name).ok().filter(|login| !login.is_empty()));
+    let command =
+        HostCommand { name, account, region, parameters, uid, login: &login.unwrap_or_else(|| uid.to_string()) };
+    if let Err(error) = command.record(&AuditOptions::new(dir.join(AUDIT_FILE)), &SystemEntropy, SystemClock.now()) {
+        inform!("warning: cannot record this command in the audit log in {}: {error}", dir.display());
+    }
 }

@@ -1,6 +1,8 @@
 //! `cetcd key`: key pairs, on the host of the service. It works on the store itself, whether the service runs
 //! or not; a running one follows within a second.
 
+use std::path::Path;
+
 use anyhow::{Context, Result};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_service::accounts::{self, NewKey, keys, users};
@@ -10,7 +12,7 @@ use secrecy::ExposeSecret;
 use serde_json::json;
 
 use super::{
-    Global,
+    Global, audit,
     output::{Format, inform, print, print_data, say},
 };
 use cetcd_server::state;
@@ -50,7 +52,7 @@ pub enum Keys {
 
 /// Runs one of them.
 pub fn run(global: &Global, command: Keys) -> Result<()> {
-    on_host(global, async |state| apply(&state.store, &state.sealer, command, global.output).await)
+    on_host(global, async |state| apply(&global.data_dir(), &state.store, &state.sealer, command, global.output).await)
 }
 
 /// Works on the state in the data directory, beside the service or without it.
@@ -79,7 +81,7 @@ pub fn show(format: Format, new: &NewKey) -> Result<()> {
     }
 }
 
-async fn apply(store: &dyn Store, sealer: &Sealer, command: Keys, format: Format) -> Result<()> {
+async fn apply(dir: &Path, store: &dyn Store, sealer: &Sealer, command: Keys, format: Format) -> Result<()> {
     let now = SystemClock.now();
     match command {
         Keys::Create { user, new_user } => {
@@ -92,6 +94,8 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Keys, format: Format
             };
             let new = keys::create_key(store, &SystemEntropy, sealer, accounts::ROOT_ACCOUNT, &user, now).await;
             let new = new.context("the key pair was not created")?;
+            let parameters = json!({ "SecretId": new.secret_id, "User": new.user, "NewUser": new_user });
+            audit::record(dir, "key create", &new.account, parameters);
             show(format, &new)?;
             inform!("Created a key pair for user {}. Save the secret key now. It will not be shown again.", new.user);
         }
@@ -107,9 +111,31 @@ async fn apply(store: &dyn Store, sealer: &Sealer, command: Keys, format: Format
                 .collect();
             print(format, &json!(all), &["secret id", "account", "user", "state", "created"], rows)?;
         }
-        Keys::Disable { secret_id } => keys::set_enabled(store, &secret_id, false).await?,
-        Keys::Enable { secret_id } => keys::set_enabled(store, &secret_id, true).await?,
-        Keys::Delete { secret_id } => keys::delete_key(store, &secret_id).await?,
+        Keys::Disable { secret_id } => {
+            recorded(dir, store, "key disable", &secret_id, keys::set_enabled(store, &secret_id, false)).await?;
+        }
+        Keys::Enable { secret_id } => {
+            recorded(dir, store, "key enable", &secret_id, keys::set_enabled(store, &secret_id, true)).await?;
+        }
+        Keys::Delete { secret_id } => {
+            recorded(dir, store, "key delete", &secret_id, keys::delete_key(store, &secret_id)).await?;
+        }
     }
+    Ok(())
+}
+
+/// Runs `change` on a key pair, and records it in the audit log of the key pair's account.
+async fn recorded(
+    dir: &Path,
+    store: &dyn Store,
+    name: &str,
+    secret_id: &str,
+    change: impl Future<Output = Result<(), cetcd_service::Error>>,
+) -> Result<()> {
+    // An unreadable record of a key pair must not prevent the change.
+    let key = keys::list_keys(store).await.unwrap_or_default().into_iter().find(|key| key.secret_id == secret_id);
+    change.await?;
+    let account = key.as_ref().map_or(accounts::ROOT_ACCOUNT, |key| &key.account);
+    audit::record(dir, name, account, json!({ "SecretId": secret_id, "User": key.as_ref().map(|key| &key.user) }));
     Ok(())
 }

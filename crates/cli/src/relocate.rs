@@ -16,7 +16,7 @@ use cetcd_store::{Store, records};
 use serde_json::{Value, json};
 
 use super::{
-    Global,
+    Global, audit,
     background::stop_signal,
     names,
     output::{inform, print, text},
@@ -46,7 +46,7 @@ pub struct Move {
 /// Moves every stored snapshot of the chosen instances. One that fails does not stop the others.
 pub fn run(global: &Global, wanted: &Move) -> Result<()> {
     let from = wanted.from.as_deref().map(Location::parse).transpose().context("--from")?;
-    let credentials = credentials(wanted)?;
+    let (credentials, dir) = (credentials(wanted)?, global.data_dir());
     on_the_host(global, wanted.config.as_deref(), async |backups, store| {
         let snapshots = chosen(store.as_ref(), &wanted.ids).await?;
         if let Some(location) = from {
@@ -54,7 +54,7 @@ pub fn run(global: &Global, wanted: &Move) -> Result<()> {
         }
         let stop = stop_signal()?;
         let moved = tokio::select! {
-            moved = move_all(&backups, &snapshots) => Some(moved),
+            moved = move_all(&dir, &backups, &snapshots) => Some(moved),
             () = stop => None,
         };
         store::wait_for_aborts().await;
@@ -101,7 +101,7 @@ async fn chosen(store: &dyn Store, wanted: &[String]) -> Result<Vec<Snapshot>> {
     Ok(all)
 }
 
-async fn move_all(backups: &StoredBackups, snapshots: &[Snapshot]) -> Vec<Value> {
+async fn move_all(dir: &Path, backups: &StoredBackups, snapshots: &[Snapshot]) -> Vec<Value> {
     let mut results = Vec::new();
     for snapshot in snapshots {
         let (result, from, error) = match backups.relocate(snapshot, &Progress::default()).await {
@@ -112,7 +112,10 @@ async fn move_all(backups: &StoredBackups, snapshots: &[Snapshot]) -> Vec<Value>
         };
         let (id, name) = (&snapshot.instance, &snapshot.name);
         match result {
-            "moved" => inform!("{id}: copied and verified {name}"),
+            "moved" => {
+                audit::record_snapshot(dir, "snapshot move", snapshot);
+                inform!("{id}: copied and verified {name}");
+            }
             "failed" => inform!("{id}: cannot move {name}: {error}"),
             _ => {}
         }

@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, ensure};
 use cetcd_core::shell::quote;
 use cetcd_core::{Clock, clock::SystemClock};
+use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
     Store, migrate,
     records::INSTANCES,
@@ -17,9 +18,10 @@ use cetcd_store::{
     state::{KEY_FILE, STORE_FILE, State},
 };
 use clap::Subcommand;
+use serde_json::json;
 
 use super::{
-    Global,
+    Global, audit,
     output::{inform, say},
 };
 use cetcd_server::{
@@ -89,6 +91,7 @@ async fn backup(dir: &Path, file: &Path, with_key: bool) -> Result<()> {
         }
         Backend::Shared(_) => shared::copy_to(state.store.as_ref(), dir, file).await?,
     };
+    audit::record(dir, "store backup", ROOT_ACCOUNT, json!({ "File": file.to_string_lossy(), "WithKey": with_key }));
     let instances = state.store.range(INSTANCES).await?.entries.len();
     state.close().await?;
     say!("{}", file.display())?;
@@ -127,6 +130,12 @@ async fn migrate(dir: &Path, to: Option<settings::Store>) -> Result<()> {
         count
     };
     shared::remember(&dir.path, to.as_ref())?;
+    audit::record(
+        &dir.path,
+        "store migrate",
+        ROOT_ACCOUNT,
+        json!({ "To": if to.is_some() { "etcd" } else { "SQLite" } }),
+    );
     from.close().await?;
     inform!("Moved {count} records. The service will no longer start on the old store. Next: cetcd serve");
     if to.is_some() {

@@ -16,7 +16,7 @@ use cetcd_store::{Compare, Store, Txn, records};
 use indicatif::{ProgressBar, ProgressStyle};
 
 use super::{
-    Global, names,
+    Global, audit, names,
     output::{inform, say},
 };
 use cetcd_server::{state, storage};
@@ -69,6 +69,8 @@ pub fn download(global: &Global, download: &Download) -> Result<()> {
     let name = download.which.name.replace('/', "-");
     let into = download.to.clone().unwrap_or_else(|| PathBuf::from(format!("{name}.db")));
     read(global, &download.which, async |backups, snapshot, progress| {
+        // Recorded first, because an interrupted download also reveals data.
+        audit::record_snapshot(&global.data_dir(), "snapshot download", &snapshot);
         backups.download(&snapshot, &into, &progress).await
     })?;
     say!("{}", into.display())?;
@@ -100,6 +102,7 @@ pub fn adopt(global: &Global, adopt: &Adopt) -> Result<()> {
                 let key = records::snapshot_key(&id, &snapshot.name);
                 let txn = Txn::new().when(Compare::absent(key)).then(records::put_snapshot(&snapshot));
                 if store.txn(txn).await?.succeeded {
+                    audit::record_snapshot(&global.data_dir(), "snapshot adopt", &snapshot);
                     new += 1;
                     say!("{}", snapshot.name)?;
                 } else {

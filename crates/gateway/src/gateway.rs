@@ -6,11 +6,13 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use cetcd_api::{ActionInfo, Class, Code, Error as ApiError, Language, SERVICE, limits};
+use cetcd_api::{
+    Action, ActionInfo, Class, Code, Error as ApiError, Language, SERVICE, actions::DescribeEtcdAuditLog, limits,
+};
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_service::{
     Access, Context, Credentials, Discovery, Dispatch, KeyPair, Outcome,
-    audit::{AuditLog, OK, Record},
+    audit::{AuditLog, Caller, OK, Record, is_recorded},
 };
 use cetcd_signature::KeyCache;
 use futures::FutureExt;
@@ -118,6 +120,11 @@ impl<S: Dispatch> Gateway<S> {
         clock: Arc<dyn Clock>,
     ) -> Result<Self, Error> {
         let metrics = Metrics::new(&mut registry.lock().unwrap_or_else(PoisonError::into_inner));
+        let lost = metrics.audit_lost.clone();
+        let on_loss = move || {
+            lost.inc();
+        };
+        let audit = options.audit.clone().map(|log| AuditLog::open(log, Arc::clone(&clock), on_loss)).transpose()?;
         Ok(Self {
             inner: Arc::new(Inner {
                 metrics,
@@ -127,7 +134,7 @@ impl<S: Dispatch> Gateway<S> {
                 sign_in: OnceLock::new(),
                 receiver: Receiver::new(options.body_timeout, options.body_budget),
                 changes: TaskTracker::new(),
-                audit: options.audit.clone().map(AuditLog::open).transpose()?,
+                audit,
                 streams: OnceLock::new(),
                 replica: OnceLock::new(),
                 service,
@@ -312,6 +319,11 @@ impl<S: Dispatch> Gateway<S> {
         trail.region = Some(Arc::clone(&region));
         inner.rates.check(action.name, &region, pair, seconds)?;
 
+        // The list must include a command that has just finished on the host.
+        if let Some(audit) = inner.audit.as_ref().filter(|_| action.name == DescribeEtcdAuditLog::INFO.name) {
+            audit.flush().await;
+        }
+
         // Body, and, once it is known to be whole, repetition.
         let access = if is_login {
             Access::by(action, Vec::new())
@@ -335,7 +347,7 @@ impl<S: Dispatch> Gateway<S> {
             signature: v1.signature.clone(),
         });
         let payload = Payload::read(parts, &body, common).await;
-        if action.changes {
+        if is_recorded(action) {
             Box::pin(self.change(context, action, payload, once)).await
         } else {
             self.read(&context, action, &payload?).await
@@ -365,7 +377,7 @@ impl<S: Dispatch> Gateway<S> {
         }
     }
 
-    /// A change runs as a task of its own: it ends, and is in the audit log, even when its client has gone.
+    /// A change or a read of a secret runs in its own task, so it finishes and is recorded even if the client disconnects.
     async fn change(
         &self,
         context: Context,
@@ -378,8 +390,7 @@ impl<S: Dispatch> Gateway<S> {
         let task = self.inner.changes.spawn(async move {
             let started = Instant::now();
             let inner = &gateway.inner;
-            // Read the name first: the request may delete its own user.
-            let user_name = inner.credentials.user_name(&context.account, &context.user);
+            let caller = Caller::of(&context, &*inner.credentials);
             let elsewhere = match once.as_ref().zip(inner.replica.get()) {
                 Some((once, replica)) => once.admit_among(replica, &context).await,
                 None => Ok(()),
@@ -398,21 +409,25 @@ impl<S: Dispatch> Gateway<S> {
                 }
                 Err(error) => Outcome::failed(error.clone()),
             };
-            // A stranger could fill the log with refusals.
-            if outcome.result.is_ok() || !context.secret_id.is_empty() {
-                gateway.audit(&Record::new(&context, user_name, action, &outcome, started.elapsed()));
-            }
+            gateway.audit(&context, caller, action, &outcome, started).await;
             outcome.result
         });
         // The task catches panics itself, so this is one in the audit record, or the runtime shutting down.
         task.await.unwrap_or_else(|_| Err(self.panicked(&failed, action)))
     }
 
-    pub(crate) fn audit(&self, record: &Record<'_>) {
+    pub(crate) async fn audit(
+        &self,
+        context: &Context,
+        caller: Caller,
+        action: &ActionInfo,
+        outcome: &Outcome,
+        started: Instant,
+    ) {
         let Some(audit) = &self.inner.audit else { return };
-        if let Err(cetcd_service::audit::NotQueued { line }) = audit.record(record.line()) {
-            self.inner.metrics.audit_lost.inc();
-            tracing::error!(line, "the audit log queue is full; this record appears only in the server log");
+        for record in Record::of_request(context, caller, action, outcome, started.elapsed(), &*self.inner.credentials)
+        {
+            audit.record(record).await;
         }
     }
 

@@ -4,7 +4,7 @@ use std::{sync::Arc, time::Instant};
 
 use cetcd_api::{Code, Error, Input};
 use cetcd_core::Instance;
-use cetcd_service::{Dispatch, Service, audit::Record};
+use cetcd_service::{Dispatch, Service, audit::Caller};
 use serde_json::Value;
 
 use crate::Gateway;
@@ -23,8 +23,7 @@ impl Gateway<Service> {
         let body = parameters.to_string();
         let outcome = self.service().dispatch(&context, action, Input::Json(body.as_bytes()), || Ok(())).await;
         if action.changes && outcome.result.is_ok() {
-            let user_name = self.inner.credentials.user_name(&context.account, &context.user);
-            self.audit(&Record::new(&context, user_name, action, &outcome, started.elapsed()));
+            self.audit(&context, Caller::of(&context, &*self.inner.credentials), action, &outcome, started).await;
         }
         let answer = match outcome.result {
             Err(error) if error.code() == Code::DryRunOperation => return Ok(Value::Null),

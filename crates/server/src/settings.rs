@@ -110,7 +110,7 @@ pub struct Settings {
     pub monitor: Monitor,
     /// Where alerts are posted.
     pub alerts: Alerts,
-    /// Where the audit log is copied to.
+    /// The retention of the audit log, and where it is copied to.
     pub audit: Audit,
     /// Prometheus instances.
     pub prometheus: Prometheus,
@@ -200,6 +200,7 @@ fn check(settings: &Settings) -> Result<()> {
     if settings.limits.connections_per_instance == 0 {
         bail!("`limits.connections_per_instance` must be at least 1 (got 0)");
     }
+    settings.audit.check()?;
     settings.identity.logins()?;
     settings.charging.charges()?;
     settings.console.path()?;

@@ -5,7 +5,7 @@ use std::future::Future;
 use cetcd_api::{Action, ActionInfo, DRY_RUN, Error, Input};
 use serde_json::Value;
 
-use crate::{Context, authorize, dry_run};
+use crate::{Context, audit, authorize, dry_run};
 
 /// Carries out one action. The request is decoded and checked as far as its declaration goes; the response has no
 /// RequestId, which the envelope adds.
@@ -20,7 +20,7 @@ pub trait Handler<A: Action>: Send + Sync {
 pub struct Outcome {
     /// The body to send, envelope and all, or the error to answer.
     pub result: Result<Vec<u8>, Error>,
-    /// The parameters for the audit log, secrets taken out; only for actions that change something, and only where
+    /// The parameters for the audit log, secrets taken out; only for actions that are recorded, and only if
     /// they could be decoded.
     pub parameters: Option<Value>,
     /// Whether the request asked for a dry run.
@@ -57,7 +57,7 @@ async fn run<A: Action, S: Handler<A>>(
         Ok(decoded) => decoded,
         Err(error) => return Outcome::failed(error),
     };
-    let parameters = A::INFO.changes.then(|| cetcd_api::redacted(A::INFO.request, &request));
+    let parameters = audit::is_recorded(A::INFO).then(|| cetcd_api::redacted(A::INFO.request, &request));
     let result = match authorize::admit(context, &request).and_then(|()| admit()) {
         Ok(()) if is_dry_run => Err(dry_run::check(service.handle(context, request)).await.as_listed(A::INFO)),
         Ok(()) => service.handle(context, request).await.map_err(|error| error.as_listed(A::INFO)),

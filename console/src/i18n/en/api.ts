@@ -3,19 +3,23 @@
 export const api = {
   // Audit log
   'audit.action': 'Action',
+  'audit.actor': 'Assumed by {actor}',
+  'audit.dropped': 'Records dropped between {from} and {to}: {count}. {reason}',
   'audit.dryRun': 'Dry run',
-  'audit.hint': 'API requests that make changes, newest first',
+  'audit.hint': 'Changes and reads of secrets, newest first',
   'audit.instance': 'Instance ID',
-  'audit.none': 'No change requests found',
-  'audit.noneHint': 'Every change request of this account is listed here with its user and result.',
+  'audit.none': 'No records found',
+  'audit.noneHint': 'Every change and every read of a secret in this account is listed here with its user and result.',
   'audit.ok': 'Accepted',
   'audit.older': 'Load older entries',
   'audit.outcome': 'Result',
   'audit.title': 'Audit log',
+  'audit.truncated': 'Long parameters were shortened.',
   'audit.unsupported': 'This server does not provide an audit log',
   'audit.userId': 'User ID',
   'audit.when': 'Time',
   'audit.who': 'User',
+  'audit.withheld': 'You do not have permission to see the parameters of this request.',
 
   // API explorer
   'explorer.actions': 'API actions',

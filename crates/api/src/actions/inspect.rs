@@ -1,6 +1,6 @@
 //! Looking closer: members, the steps of a task, and who changed what. None is of the published document.
 
-use crate::structures::{EtcdAuditRecord, EtcdMemberState, EtcdTaskStep};
+use crate::structures::{EtcdAuditDropped, EtcdAuditRecord, EtcdMemberState, EtcdTaskStep};
 
 action! {
     /// Returns the live status that each member of an instance reports.
@@ -42,7 +42,7 @@ action! {
 
 action! {
     /// Returns the audit log of the caller's account, newest first. The log records every request that attempted a
-    /// change.
+    /// change or a read of a secret. It covers all regions, and each record is authorized in its own region.
     reads DescribeEtcdAuditLog in "etcd" {
         access: Read on Each,
         extension: true,
@@ -50,21 +50,24 @@ action! {
         request: DescribeEtcdAuditLogRequest {
             /// Returns only requests about this instance.
             "InstanceId" instance_id: Option<String> => length(0, 64), example("etcd-abcd1234");
-            /// Returns only requests made by this user. Specify the User or the UserName of its records.
+            /// Returns only requests made by this user. Specify the User, UserName, Actor or ActorId of its
+            /// records.
             "User" user: Option<String> => length(0, 128), example("100000000011");
             /// Returns only requests made before this time (RFC 3339). To get the next page, pass the Next value of the
             /// previous response.
-            "Before" before: Option<String> => length(0, 64), example("2022-03-29T11:30:17.5Z");
+            "Before" before: Option<String> => length(0, 128), example("2022-03-29T11:30:17.5Z");
             /// Maximum number of records to return, 1 to 100. Default: 50.
             "Limit" limit: Option<u64> => range(1, 100), example("50");
         }
         response: DescribeEtcdAuditLogResponse {
-            /// The records. A page can be shorter than Limit even if more records follow, so check Next.
+            /// The records.
             "Records" records: Option<Vec<EtcdAuditRecord>>;
             /// Value to pass as Before to get the next page. Null if there are no older records.
             "Next" next: Option<String> => example("2022-03-29T11:30:17.5Z");
+            /// The account's records that are no longer in the log, by reason. The filters do not apply to this list.
+            "Dropped" dropped: Option<Vec<EtcdAuditDropped>>;
         }
         example_request: r#"{"Limit":10}"#,
-        example_response: r#"{"Response":{"Records":[{"Time":"2022-03-29T11:30:17.5Z","Action":"DeleteEtcdInstance","Outcome":"OK","Message":null,"User":"100000000001","SecretId":"AKIDexample","Region":"ap-guangzhou","SourceIp":"127.0.0.1","Decided":null,"Parameters":"{\"InstanceId\":\"etcd-abcd1234\"}","Milliseconds":3,"Request":"51abd77d-f503-41e7-ab28-010083e02a78","UserName":"root","InstanceId":"etcd-abcd1234","DryRun":false}],"Next":null,"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
+        example_response: r#"{"Response":{"Records":[{"Time":"2022-03-29T11:30:17.5Z","Action":"DeleteEtcdInstance","Outcome":"OK","Message":null,"User":"100000000001","SecretId":"AKIDexample","Region":"ap-guangzhou","SourceIp":"127.0.0.1","Decided":null,"Parameters":"{\"InstanceId\":\"etcd-abcd1234\"}","Milliseconds":3,"Request":"51abd77d-f503-41e7-ab28-010083e02a78","UserName":"root","InstanceId":"etcd-abcd1234","DryRun":false,"Actor":null,"ActorId":null,"Truncated":false,"Withheld":false}],"Next":null,"Dropped":[],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,
     }
 }

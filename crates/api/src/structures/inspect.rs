@@ -78,17 +78,18 @@ structure! {
 }
 
 structure! {
-    /// An audit record of a request that attempted a change. This structure is a cetcd extension.
+    /// An audit record of a change or of a read of a secret. This structure is a cetcd extension.
     out EtcdAuditRecord {
         /// When the request arrived, RFC 3339 in UTC.
         "Time" time: String => example("2022-03-29T11:30:17.5Z");
-        /// The action that was called.
+        /// The action that was called, or the command that was run on the server, such as `key create`.
         "Action" action: String => example("DeleteEtcdInstance");
         /// OK, or the error code.
         "Outcome" outcome: String => example("OK");
         /// The error message, if the request was refused.
         "Message" message: Option<String> => example("error");
-        /// Numeric ID of the user who made the request, or `role ID:session` for a role.
+        /// Numeric ID of the user who made the request, `role ID:session` for a role, or `uid:N` for a command on the
+        /// server.
         "User" user: String => example("100000000001");
         /// SecretId of the key pair that signed the request.
         "SecretId" secret_id: String => example("AKIDexample");
@@ -100,7 +101,7 @@ structure! {
         /// gives the reason.
         "Decided" decided: Option<String> => example("the request matches statement 1 of the policy `one-instance`");
         /// The request parameters as JSON, with secrets redacted, truncated to 4,096 characters. Null if they could not
-        /// be parsed.
+        /// be parsed or are withheld.
         "Parameters" parameters: Option<String> => example("{}");
         /// Duration of the request in milliseconds.
         "Milliseconds" milliseconds: u64 => example("3");
@@ -113,6 +114,31 @@ structure! {
         "InstanceId" instance_id: Option<String> => example("etcd-abcd1234");
         /// Whether the request was a dry run, which changes nothing.
         "DryRun" dry_run: Option<bool> => example("false");
+        /// Who assumed the role: `ACCOUNT/NAME` for a user, or `oidc/PROVIDER/SUBJECT` for an OIDC token. Null if no
+        /// role is involved.
+        "Actor" actor: Option<String> => example("100000000002/alice");
+        /// Numeric ID of the user who assumed the role.
+        "ActorId" actor_id: Option<String> => example("100000000012");
+        /// Whether Parameters was shortened.
+        "Truncated" truncated: Option<bool> => example("false");
+        /// Whether Parameters and Message are withheld, because the caller lacks permission for the recorded action.
+        "Withheld" withheld: Option<bool> => example("false");
+    }
+}
+
+structure! {
+    /// The audit records of an account that were dropped for one reason. This structure is a cetcd extension.
+    out EtcdAuditDropped {
+        /// Expired, OverBudget, RefusalsOverBudget or NotWritten.
+        "Reason" reason: String => example("Expired");
+        /// The reason as a sentence.
+        "Message" message: String => example("The log was full, and they were older than `audit.keep_days`.");
+        /// Number of dropped records.
+        "Count" count: u64 => example("120");
+        /// Time of the oldest dropped record, RFC 3339 in UTC.
+        "From" from: String => example("2022-03-29T11:30:17.5Z");
+        /// Time of the newest dropped record, RFC 3339 in UTC.
+        "To" to: String => example("2022-04-02T08:12:40.1Z");
     }
 }
 

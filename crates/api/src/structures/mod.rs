@@ -25,7 +25,7 @@ pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, RoleInfo, SecretIdLastUsed, StrategyInfo, SubAccountInfo,
 };
-pub use inspect::{EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
+pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};
 pub use query::{EtcdSubnet, Filter, RegionInstance, VersionInstance};

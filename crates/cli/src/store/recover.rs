@@ -9,6 +9,7 @@ use anyhow::{Context, Result, bail, ensure};
 use cetcd_backup::ObjectStore;
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_recovery::{StoreCopies, audit::AuditLogs, copies::StoredCopy};
+use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
     migrate,
     seal::MasterKey,
@@ -16,7 +17,7 @@ use cetcd_store::{
 };
 
 use super::{key_file_of, report::report};
-use crate::{Global, output::inform};
+use crate::{Global, audit, output::inform};
 use cetcd_server::{
     copies::{self, fetch},
     serve::AUDIT_FILE,
@@ -59,6 +60,8 @@ pub struct Recover {
 
 /// What a recovery works with.
 struct Recovery {
+    /// The command's name in the audit log.
+    command: &'static str,
     dir: PathBuf,
     settings: Settings,
     storage: Arc<dyn ObjectStore>,
@@ -69,7 +72,7 @@ struct Recovery {
 pub(super) async fn restore(global: &Global, Restore { file, key, config }: Restore) -> Result<()> {
     let dir = DataDir::claim(&global.data_dir())?;
     let keys = key.map_or_else(|| [vec![key_file_of(&file)], recover::keys_in(&dir.path)].concat(), |key| vec![key]);
-    let recovery = Recovery::new(global, &dir, config.as_deref(), keys)?;
+    let recovery = Recovery::new("store restore", global, &dir, config.as_deref(), keys)?;
     let source = recovery.search(&[fetch::decrypted(&file, &recovery.keys, recovery.work.path())?]);
     let source =
         source.first().with_context(|| format!("{} cannot be restored; nothing was changed", file.display()))?;
@@ -91,7 +94,7 @@ pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
     }
     let beside_files = options.files.iter().map(|file| key_file_of(file));
     let keys = options.key.iter().cloned().chain(recover::keys_in(&dir.path)).chain(beside_files).collect();
-    let mut recovery = Recovery::new(global, &dir, options.config.as_deref(), keys)?;
+    let mut recovery = Recovery::new("store recover", global, &dir, options.config.as_deref(), keys)?;
     recovery.keys.extend(recovery.settings.store.master_key.clone());
     if let Err(error) = state::finish_key_switch(&dir.path).await {
         inform!("warning: {error:#}");
@@ -173,10 +176,16 @@ fn newest_incarnation(source: &Source, others: &[Source], stored: &[StoredCopy])
 }
 
 impl Recovery {
-    fn new(global: &Global, dir: &DataDir, config: Option<&Path>, keys: Vec<PathBuf>) -> Result<Self> {
+    fn new(
+        command: &'static str,
+        global: &Global,
+        dir: &DataDir,
+        config: Option<&Path>,
+        keys: Vec<PathBuf>,
+    ) -> Result<Self> {
         let (settings, dir) = (global.settings(config)?, dir.path.clone());
         let work = tempfile::tempdir_in(&dir).with_context(|| format!("cannot write to {}", dir.display()))?;
-        Ok(Self { storage: storage::storage(&settings, &dir)?, settings, keys, work, dir })
+        Ok(Self { command, storage: storage::storage(&settings, &dir)?, settings, keys, work, dir })
     }
 
     fn location(&self) -> Result<cetcd_backup::Location> {
@@ -229,6 +238,7 @@ impl Recovery {
             SystemClock.now(),
         )
         .await?;
+        audit::record(&self.dir, self.command, ROOT_ACCOUNT, serde_json::json!({ "KeepCurrent": true }));
         state.close().await?;
         inform!(
             "Kept the current store. Its lost changes were not recovered, so deleted or disabled credentials may \
@@ -281,6 +291,8 @@ impl Recovery {
         let quarantined = self.dir.join("lost-stores").join(stamp);
         let replaced = replaced.max(shared::last_incarnation(&self.dir)?);
         let moved = recover::put_in_place(&self.dir, source, key, replaced, &quarantined).await?;
+        let from = source.map(|source| source.store.to_string_lossy());
+        audit::record(&self.dir, self.command, ROOT_ACCOUNT, serde_json::json!({ "From": from }));
         if shared::remembered(&self.dir)?.is_some() {
             shared::remember(&self.dir, None)?;
             inform!(

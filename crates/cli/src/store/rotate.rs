@@ -10,6 +10,7 @@ use anyhow::{Context, Result, ensure};
 use cetcd_cluster::ClusterClient;
 use cetcd_core::{Clock, clock::SystemClock};
 use cetcd_recovery::StoreCopies;
+use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
     seal::{MasterKey, Sealer},
     state::{
@@ -19,7 +20,7 @@ use cetcd_store::{
 };
 
 use crate::{
-    Global,
+    Global, audit,
     output::{inform, say},
 };
 use cetcd_server::{
@@ -60,6 +61,7 @@ pub(super) async fn run(global: &Global, options: RotateKey) -> Result<()> {
         prepare(dir, &settings, new.as_ref()).await?;
     }
     state::finish_key_switch(dir).await?;
+    audit::record(dir, "store rotate-key", ROOT_ACCOUNT, serde_json::json!({ "Resumed": is_resumed }));
     let key = dir.join(KEY_FILE);
     reseal_storage(dir, &settings).await.with_context(|| {
         format!(

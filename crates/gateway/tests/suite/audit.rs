@@ -5,9 +5,10 @@ use std::path::Path;
 use std::sync::Arc;
 
 use crate::common::{Behaviour, CLIENT, Rig, V3};
+use cetcd_api::Class;
 use cetcd_gateway::Options;
-use cetcd_service::AuditOptions;
-use serde_json::Value;
+use cetcd_service::{AuditOptions, Rights};
+use serde_json::{Value, json};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
@@ -53,6 +54,36 @@ async fn a_change_is_recorded_with_who_what_and_outcome() {
 }
 
 #[tokio::test]
+async fn every_change_and_every_read_of_a_secret_is_recorded() {
+    for rights in [Rights::Root, Rights::Policies(Vec::new())] {
+        let folder = tempfile::tempdir().unwrap();
+        let rig = rig(folder.path());
+        *rig.rights.lock().unwrap() = rights;
+        let mut expected = Vec::new();
+        for action in cetcd_api::actions() {
+            let (version, service) = (action.product.version(), action.product.name());
+            let answer =
+                rig.send(V3 { version, service, ..V3::post(action.name, action.example_request) }.build()).await;
+            if action.changes || action.class == Class::Secret {
+                expected.push(json!([action.name, answer.response["RequestId"], answer.code()]));
+            }
+        }
+        let mut lines = lines(&rig, folder.path()).await;
+        assert!(lines.iter().all(|line| line["parameters"].is_object()));
+        // An assumed role may belong to another account, which gets a second record.
+        lines.retain(|line| line["account"] == "100000000001");
+        let recorded: Vec<_> =
+            lines.iter().map(|line| json!([line["action"], line["request_id"], line["outcome"]])).collect();
+        assert_eq!(recorded, expected);
+        for name in
+            ["DescribeEtcdCredentials", "DescribeEtcdKeys", "DescribeEtcdMemberLog", "CreateAccessKey", "AssumeRole"]
+        {
+            assert!(lines.iter().any(|line| line["action"] == name), "{name}");
+        }
+    }
+}
+
+#[tokio::test]
 async fn dry_runs_are_marked_whatever_their_outcome() {
     const DRY: &str = r#"{"InstanceId":"etcd-a1b2c3d4","DryRun":true}"#;
     let folder = tempfile::tempdir().unwrap();
@@ -79,7 +110,7 @@ async fn secrets_are_not_in_it() {
 }
 
 #[tokio::test]
-async fn reads_and_refusals_before_the_action_are_not_in_it() {
+async fn plain_reads_and_refusals_before_the_action_are_not_in_it() {
     let folder = tempfile::tempdir().unwrap();
     let rig = rig(folder.path());
     rig.send(V3::post("DescribeEtcdQuota", "{}").build()).await.is_ok();

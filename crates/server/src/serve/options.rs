@@ -82,7 +82,7 @@ pub fn gateway_options(settings: &Settings, dir: &Path) -> cetcd_gateway::Option
         caps: settings.limits.caps(),
         offline_actions: settings.offline_actions.clone(),
         max_connections: settings.limits.connections,
-        audit: Some(AuditOptions::new(dir.join(AUDIT_FILE))),
+        audit: Some(AuditOptions::with_limits(dir.join(AUDIT_FILE), settings.audit.max_mib, settings.audit.keep_days)),
         ..cetcd_gateway::Options::default()
     }
 }

@@ -1,13 +1,15 @@
-//! Where the audit log is copied to.
+//! The retention of the audit log, and where it is copied to.
 
+use anyhow::{Result, ensure};
 use cetcd_alert::Webhook;
+use cetcd_service::AuditOptions;
 use secrecy::SecretString;
 use serde::{Deserialize, Deserializer};
 
 use super::load::secret;
 
-/// Where the audit log is copied to.
-#[derive(Debug, Clone, Default, Deserialize)]
+/// The retention of the audit log, and where it is copied to.
+#[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Audit {
     /// A URL that each record is posted to, in their order and in lists: https, or http to this machine.
@@ -16,6 +18,28 @@ pub struct Audit {
     /// What it is shown to let us in, as a bearer token.
     #[serde(deserialize_with = "secret")]
     pub bearer_token: Option<SecretString>,
+    /// The size of all files of the log together. The accounts share it.
+    pub max_mib: u32,
+    /// A record that is younger than this is dropped only if its account exceeds its share.
+    pub keep_days: u32,
+}
+
+impl Default for Audit {
+    fn default() -> Self {
+        Self { url: None, bearer_token: None, max_mib: AuditOptions::MAX_MIB, keep_days: AuditOptions::KEEP_DAYS }
+    }
+}
+
+impl Audit {
+    pub(super) fn check(&self) -> Result<()> {
+        ensure!((1..=1024).contains(&self.max_mib), "`audit.max_mib` must be 1 to 1024 (got {})", self.max_mib);
+        ensure!(
+            (1..=36_500).contains(&self.keep_days),
+            "`audit.keep_days` must be 1 to 36500 (got {})",
+            self.keep_days
+        );
+        Ok(())
+    }
 }
 
 fn webhook<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Webhook>, D::Error> {

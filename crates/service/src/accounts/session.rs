@@ -40,6 +40,9 @@ pub struct Role {
     pub account: String,
     /// Its ID.
     pub id: u64,
+    /// `PROVIDER/SUBJECT` of the OIDC token that assumed it, for the audit log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<String>,
 }
 
 /// What a new temporary key pair is to be.

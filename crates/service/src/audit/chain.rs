@@ -1,156 +1,133 @@
-//! Each record is linked to the one before it, so that no record can be changed or taken out of the middle unseen.
+//! The hash chain, which reveals a record that was changed, added or removed.
 //!
-//! A link is the SHA-256 of the link before and the record, at the end of the record's own line. Anyone who notes the last link
-//! elsewhere also sees that nothing was taken off the end.
+//! A link is the SHA-256 of the previous link and the record, and ends the record's line. A *kept* record was copied out of a
+//! file that rotation removed. It is outside the chain: the notice that starts its new file has the digest of all of them.
 
-use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io;
 use std::ops::ControlFlow;
-use std::path::PathBuf;
 
-use serde::Serialize;
+use jiff::Timestamp;
+use serde::{Serialize, de::IgnoredAny};
 use sha2::{Digest, Sha256};
 
-use super::file::numbered;
-use super::read::lines_back;
+use super::file::{LogFile, lines, lines_back, open_all};
+use super::notice::{Dropped, Notice};
 use crate::AuditOptions;
 
-/// What stands between a record and its link.
+/// Separates a record from its link.
 const LINK: &str = ",\"link\":\"";
+/// Replaces [`LINK`] in a kept record. The link stays, for comparison with a forwarded copy.
+const KEPT: &str = ",\"kept\":\"";
 
-/// The last link of the log.
-#[derive(Debug, Default)]
-pub(super) struct Chain(String);
+/// The last link in `files`, which are given newest first. A line that a crash cut short has none.
+pub(super) fn last_link(files: &[LogFile]) -> io::Result<Option<String>> {
+    let link_of =
+        |line: &str| split(line).map_or(ControlFlow::Continue(()), |(_, link)| ControlFlow::Break(link.to_owned()));
+    files.iter().find_map(|file| lines_back(file, link_of).transpose()).transpose()
+}
 
-impl Chain {
-    /// Goes on after the last record that has a link, in whichever file that is.
-    pub(super) fn resume(options: &AuditOptions) -> io::Result<Self> {
-        let mut last = None;
-        for path in files(options) {
-            let mut left = u64::MAX;
-            lines_back(&File::open(path)?, &mut left, |line| {
-                last = std::str::from_utf8(line).ok().and_then(split).map(|(_, link)| link.to_owned());
-                // A line that was cut short by a crash has none.
-                if last.is_some() { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-            })?;
-            if last.is_some() {
-                break;
-            }
-        }
-        Ok(Self(last.unwrap_or_default()))
-    }
+/// Returns the line for `record`, a JSON object that follows the link `before`, and the new link.
+pub(super) fn linked(before: &str, record: &str) -> (String, String) {
+    let record = record.strip_suffix('}').unwrap_or(record);
+    let link = link(before, record);
+    (format!("{record}{LINK}{link}\"}}\n"), link)
+}
 
-    /// The line of a record, a JSON object, with its link.
-    pub(super) fn line(&mut self, record: &str) -> String {
-        let record = record.strip_suffix('}').unwrap_or(record);
-        self.0 = link(&self.0, record);
-        format!("{record}{LINK}{}\"}}", self.0)
-    }
+/// Returns the line that keeps the record of `line`.
+pub(super) fn kept(line: &str) -> String {
+    let unlinked = || (line.strip_suffix('}').unwrap_or(line), "");
+    let (record, hash) = split(line).or_else(|| split_at(line, KEPT)).unwrap_or_else(unlinked);
+    format!("{record}{KEPT}{hash}\"}}\n")
+}
+
+/// The digest of a file's kept lines. `None` if there are none.
+pub(super) fn digest(kept: &str) -> Option<String> {
+    (!kept.is_empty()).then(|| hex::encode(Sha256::digest(kept)))
 }
 
 fn link(before: &str, record: &str) -> String {
     hex::encode(Sha256::new().chain_update(before).chain_update(record).finalize())
 }
 
-/// A line as the record without its last bracket, and its link.
-pub(super) fn split(text: &str) -> Option<(&str, &str)> {
-    let (record, link) = text.rsplit_once(LINK)?;
-    Some((record, link.strip_suffix("\"}")?))
+/// Splits a line into the record, without its closing brace, and the link.
+pub(super) fn split(line: &str) -> Option<(&str, &str)> {
+    split_at(line, LINK)
 }
 
-/// The files that there are, the newest first.
-pub(super) fn files(options: &AuditOptions) -> Vec<PathBuf> {
-    let older = (1..options.files.max(1)).map(|number| numbered(&options.path, number));
-    std::iter::once(options.path.clone()).chain(older).filter(|path| path.exists()).collect()
+fn split_at<'a>(line: &'a str, separator: &str) -> Option<(&'a str, &'a str)> {
+    let line = line.strip_suffix("\"}")?;
+    let (start, hash) = line.split_at(line.rfind('"')? + 1);
+    Some((start.strip_suffix(separator)?, hash))
 }
 
-/// What a check of the whole log found.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+/// The result of checking the whole log.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize)]
 pub struct Checked {
-    /// Records that follow from the one before.
+    /// The number of verified records.
     pub records: u64,
-    /// The last link: to be noted elsewhere, where the end of the log matters.
+    /// The last link. Comparing it with a copy kept elsewhere shows whether the end of the log was removed.
     pub last_link: Option<String>,
-    /// Lines that do not follow from the one before, as `file:line`: something was changed or taken out there.
+    /// The places, as `file:line`, where a record was changed, added or removed.
     pub broken: Vec<String>,
+    /// The records that the service dropped.
+    pub dropped: Vec<Dropped>,
+    /// Whether the oldest records are missing and no notice accounts for them, as after a rotation by an earlier release.
+    pub start_is_missing: bool,
+    /// When a rotation last found the chain broken.
+    pub found_broken_at: Option<Timestamp>,
 }
 
-/// Checks every record that is kept against the one before it. Records of an earlier release have no link and are
-/// passed over, and so is the rest of a line that a crash cut short.
+/// Checks every record of the log.
 pub fn check(options: &AuditOptions) -> io::Result<Checked> {
-    let mut checked = Checked { records: 0, last_link: None, broken: Vec::new() };
-    for path in files(options).into_iter().rev() {
-        for (number, line) in BufReader::new(File::open(&path)?).lines().enumerate() {
-            let line = line?;
-            let Some((record, found)) = split(&line) else { continue };
-            // Before the oldest that is kept there was another.
-            let follows = checked.last_link.as_ref().is_none_or(|before| link(before, record) == found);
-            if follows {
-                checked.records += 1;
-            } else {
-                checked.broken.push(format!("{}:{}", path.display(), number + 1));
+    check_files(&open_all(options)?)
+}
+
+/// Lines that a crash cut short are skipped. So are records before the first link, which an earlier release wrote.
+pub(super) fn check_files(files: &[LogFile]) -> io::Result<Checked> {
+    let notice = Notice::newest(files)?.unwrap_or_default();
+    let start = notice.starts_after.as_deref().unwrap_or_default();
+    let mut checked =
+        Checked { dropped: notice.dropped, found_broken_at: notice.found_broken_at, ..Checked::default() };
+    // The place of the first record, while it is not known to follow `start`.
+    let mut unanchored = None;
+    for file in files.iter().rev() {
+        let place = |number: usize| format!("{}:{number}", file.path.display());
+        let (mut kept, mut kept_records, mut announced) = (Sha256::new(), 0, None);
+        lines(file, |number, line| {
+            if let Some((record, found)) = split(line) {
+                if number == 1 {
+                    announced = Notice::of_line(line).and_then(|notice| notice.kept_sha256);
+                }
+                match &checked.last_link {
+                    Some(before) if link(before, record) != found => checked.broken.push(place(number)),
+                    Some(_) => checked.records += 1,
+                    None => {
+                        checked.records += 1;
+                        unanchored = (link(start, record) != found).then(|| place(number));
+                    }
+                }
+                // The file that `start` ends still exists if its rotation has not finished.
+                if found == start {
+                    unanchored = None;
+                }
+                checked.last_link = Some(found.to_owned());
+            } else if split_at(line, KEPT).is_some() {
+                kept.update(line);
+                kept.update("\n");
+                kept_records += 1;
+            } else if checked.last_link.is_some() && serde_json::from_str::<IgnoredAny>(line).is_ok() {
+                checked.broken.push(place(number));
             }
-            checked.last_link = Some(found.to_owned());
+        })?;
+        if announced == (kept_records > 0).then(|| hex::encode(kept.finalize())) {
+            checked.records += kept_records;
+        } else {
+            checked.broken.push(place(2));
         }
+    }
+    match unanchored {
+        Some(place) if notice.starts_after.is_some() => checked.broken.insert(0, place),
+        other => checked.start_is_missing = other.is_some(),
     }
     Ok(checked)
-}
-
-#[cfg(test)]
-pub(super) mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::super::file::RotatedFile;
-    use super::*;
-
-    pub fn options(folder: &tempfile::TempDir) -> AuditOptions {
-        AuditOptions { path: folder.path().join("audit.log"), max_bytes: 500, files: 4 }
-    }
-
-    pub fn write(options: &AuditOptions, numbers: std::ops::Range<u32>) {
-        let mut chain = Chain::resume(options).unwrap();
-        let mut file = RotatedFile::open(options.clone()).unwrap();
-        for number in numbers {
-            file.append(&chain.line(&format!("{{\"request\":{number}}}"))).unwrap();
-        }
-    }
-
-    #[test]
-    fn records_follow_each_other_across_files_and_starts() {
-        let folder = tempfile::tempdir().unwrap();
-        let options = options(&folder);
-        write(&options, 0..5);
-        write(&options, 5..10);
-        let checked = check(&options).unwrap();
-        assert_eq!((checked.records, checked.broken.len()), (10, 0));
-        assert!(numbered(&options.path, 1).exists(), "they are in several files");
-        let line = std::fs::read_to_string(&options.path).unwrap().lines().last().unwrap().to_owned();
-        let record: serde_json::Value = serde_json::from_str(&line).unwrap();
-        assert_eq!((record["request"].as_u64(), record["link"].as_str()), (Some(9), checked.last_link.as_deref()));
-    }
-
-    #[test]
-    fn what_is_changed_or_taken_out_shows() {
-        let folder = tempfile::tempdir().unwrap();
-        let options = AuditOptions { max_bytes: 1 << 20, ..options(&folder) };
-        write(&options, 0..5);
-        let whole = std::fs::read_to_string(&options.path).unwrap();
-        std::fs::write(&options.path, whole.replace("\"request\":2", "\"request\":7")).unwrap();
-        assert_eq!(check(&options).unwrap().broken, [format!("{}:3", options.path.display())]);
-        let without: Vec<_> =
-            whole.lines().enumerate().filter(|(number, _)| *number != 2).map(|(_, line)| line).collect();
-        std::fs::write(&options.path, without.join("\n")).unwrap();
-        assert_eq!(check(&options).unwrap().broken, [format!("{}:3", options.path.display())]);
-    }
-
-    #[test]
-    fn a_line_that_was_cut_short_breaks_nothing() {
-        let folder = tempfile::tempdir().unwrap();
-        let options = AuditOptions { max_bytes: 1 << 20, ..options(&folder) };
-        write(&options, 0..3);
-        let whole = std::fs::read_to_string(&options.path).unwrap();
-        std::fs::write(&options.path, whole + "{\"request\":3,\"li\n").unwrap();
-        write(&options, 4..6);
-        let checked = check(&options).unwrap();
-        assert_eq!((checked.records, checked.broken.len()), (5, 0));
-    }
 }

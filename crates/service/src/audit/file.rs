@@ -1,122 +1,110 @@
-//! A file of lines that is rotated when it has grown.
+//! The files of the log, and their lines.
 
-use std::fs::{File, OpenOptions, Permissions};
-use std::io::{self, Write};
-use std::os::unix::fs::{OpenOptionsExt, PermissionsExt};
+use std::fs::File;
+use std::io::{self, BufRead, BufReader, Read, Seek};
+use std::ops::ControlFlow;
+use std::os::unix::fs::{FileExt, MetadataExt};
 use std::path::{Path, PathBuf};
 
 use crate::AuditOptions;
 
-/// Readable by its owner alone.
-const MODE: u32 = 0o600;
+/// Bytes that are read at once.
+const CHUNK: u64 = 64 << 10;
+/// The longest line that is read whole. Earlier releases did not limit records, but requests have at most 10 MB.
+const LONGEST: usize = 32 << 20;
+/// How often the files are opened again if a rotation renames them meanwhile.
+const ATTEMPTS: usize = 100;
 
+/// An open file of the log. Readers stop at `size`, so they do not see later appends.
 #[derive(Debug)]
-pub(super) struct RotatedFile {
-    options: AuditOptions,
+pub(super) struct LogFile {
+    pub path: PathBuf,
+    pub size: u64,
     file: File,
-    size: u64,
+    inode: u64,
 }
 
-impl RotatedFile {
-    pub(super) fn open(options: AuditOptions) -> io::Result<Self> {
-        let (file, size) = open(&options.path)?;
-        Ok(Self { options, file, size })
-    }
-
-    /// Writes a line in one call, so that a crash leaves at most the last line short.
-    pub(super) fn append(&mut self, line: &str) -> io::Result<()> {
-        let mut bytes = Vec::with_capacity(line.len() + 1);
-        bytes.extend_from_slice(line.as_bytes());
-        bytes.push(b'\n');
-        let length = u64::try_from(bytes.len()).unwrap_or(u64::MAX);
-        if self.size > 0 && self.size.saturating_add(length) > self.options.max_bytes {
-            self.rotate()?;
-        }
-        self.file.write_all(&bytes)?;
-        self.size += length;
-        Ok(())
-    }
-
-    pub(super) fn sync(&mut self) -> io::Result<()> {
-        self.file.sync_data()
-    }
-
-    fn rotate(&mut self) -> io::Result<()> {
-        self.file.sync_data()?;
-        for number in (1..self.options.files.max(1)).rev() {
-            let from = if number == 1 { self.options.path.clone() } else { numbered(&self.options.path, number - 1) };
-            match std::fs::rename(&from, numbered(&self.options.path, number)) {
-                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
-                _ => {}
-            }
-        }
-        if self.options.files <= 1 {
-            std::fs::remove_file(&self.options.path)?;
-        }
-        (self.file, self.size) = open(&self.options.path)?;
-        Ok(())
-    }
+/// The path of the file that was rotated `age` times.
+pub(super) fn numbered(path: &Path, age: u32) -> PathBuf {
+    if age == 0 { path.to_owned() } else { with_suffix(path, &age.to_string()) }
 }
 
-fn open(path: &Path) -> io::Result<(File, u64)> {
-    let file = OpenOptions::new().append(true).create(true).mode(MODE).open(path)?;
-    file.set_permissions(Permissions::from_mode(MODE))?;
-    let size = file.metadata()?.len();
-    Ok((file, size))
-}
-
-pub(super) fn numbered(path: &Path, number: u32) -> PathBuf {
+pub(super) fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     let mut name = path.as_os_str().to_owned();
-    name.push(format!(".{number}"));
+    name.push(format!(".{suffix}"));
     name.into()
 }
 
-#[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-
-    fn names(folder: &Path) -> Vec<String> {
-        let mut names: Vec<String> =
-            std::fs::read_dir(folder).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
-        names.sort();
-        names
-    }
-
-    #[test]
-    fn it_is_rotated_by_size_and_the_oldest_leaves() {
-        let folder = tempfile::tempdir().unwrap();
-        let options = AuditOptions { path: folder.path().join("audit.log"), max_bytes: 20, files: 3 };
-        let mut file = RotatedFile::open(options).unwrap();
-        for number in 0..9 {
-            file.append(&format!("line {number}")).unwrap();
+/// Opens all files of the log, the newest first. During a rotation there is one more, or one number is unused.
+pub(super) fn open_all(options: &AuditOptions) -> io::Result<Vec<LogFile>> {
+    let open = || {
+        let mut files = Vec::new();
+        for path in (0..=options.files).map(|age| numbered(&options.path, age)) {
+            match File::open(&path) {
+                Ok(file) => {
+                    let metadata = file.metadata()?;
+                    files.push(LogFile { path, size: metadata.len(), file, inode: metadata.ino() });
+                }
+                Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+                Err(error) => return Err(error),
+            }
         }
-        assert_eq!(names(folder.path()), ["audit.log", "audit.log.1", "audit.log.2"]);
-        let read = |name: &str| std::fs::read_to_string(folder.path().join(name)).unwrap();
-        assert_eq!(read("audit.log"), "line 8\n");
-        assert_eq!(read("audit.log.1"), "line 6\nline 7\n");
-        assert_eq!(read("audit.log.2"), "line 4\nline 5\n");
+        Ok(files)
+    };
+    let mut before = open()?;
+    for _ in 0..ATTEMPTS {
+        let now = open()?;
+        if now.iter().map(|file| (&file.path, file.inode)).eq(before.iter().map(|file| (&file.path, file.inode))) {
+            return Ok(now);
+        }
+        before = now;
     }
+    Err(io::Error::other("the files of the audit log keep changing"))
+}
 
-    #[test]
-    fn only_its_owner_can_read_it_and_it_is_appended_to_after_a_restart() {
-        let folder = tempfile::tempdir().unwrap();
-        let path = folder.path().join("audit.log");
-        std::fs::write(&path, "before\n").unwrap();
-        std::fs::set_permissions(&path, Permissions::from_mode(0o644)).unwrap();
-        RotatedFile::open(AuditOptions::new(&path)).unwrap().append("after").unwrap();
-        assert_eq!(std::fs::read_to_string(&path).unwrap(), "before\nafter\n");
-        assert_eq!(std::fs::metadata(&path).unwrap().permissions().mode() & 0o777, 0o600);
+/// Passes each line and its number to `each`, the first line first.
+pub(super) fn lines(log: &LogFile, mut each: impl FnMut(usize, &str)) -> io::Result<()> {
+    let mut file = &log.file;
+    file.rewind()?;
+    let (mut reader, mut line) = (BufReader::new(file.take(log.size)), Vec::new());
+    let mut number = 0;
+    while (&mut reader).take(LONGEST as u64).read_until(b'\n', &mut line)? > 0 {
+        number += 1;
+        each(number, String::from_utf8_lossy(&line).trim_end_matches('\n'));
+        line.clear();
     }
+    Ok(())
+}
 
-    #[test]
-    fn a_single_file_starts_anew() {
-        let folder = tempfile::tempdir().unwrap();
-        let options = AuditOptions { path: folder.path().join("audit.log"), max_bytes: 10, files: 1 };
-        let mut file = RotatedFile::open(options).unwrap();
-        file.append("first line").unwrap();
-        file.append("second").unwrap();
-        assert_eq!(names(folder.path()), ["audit.log"]);
-        assert_eq!(std::fs::read_to_string(folder.path().join("audit.log")).unwrap(), "second\n");
+/// Passes each line to `each`, the last line first, until it breaks. Returns the value of the break.
+pub(super) fn lines_back<T>(log: &LogFile, mut each: impl FnMut(&str) -> ControlFlow<T>) -> io::Result<Option<T>> {
+    let mut position = log.size;
+    // The end of a line that starts before `position`.
+    let mut unfinished: Vec<u8> = Vec::new();
+    while position > 0 {
+        // A long line is read in growing steps, so that it is not copied over and over.
+        let size = position.min(CHUNK.max(unfinished.len() as u64));
+        position -= size;
+        let mut bytes = vec![0; usize::try_from(size).map_err(io::Error::other)?];
+        log.file.read_exact_at(&mut bytes, position)?;
+        bytes.append(&mut unfinished);
+        let mut whole = bytes.as_slice();
+        if position > 0 {
+            whole.read_until(b'\n', &mut unfinished)?;
+        }
+        for line in String::from_utf8_lossy(whole).rsplit('\n').filter(|line| !line.is_empty()) {
+            if let ControlFlow::Break(found) = each(line) {
+                return Ok(Some(found));
+            }
+        }
+        if unfinished.len() > LONGEST {
+            unfinished.clear();
+        }
     }
+    Ok(None)
+}
+
+/// The time at the start of a line, which is much cheaper to read than the whole record.
+pub(super) fn time_of(line: &str) -> Option<jiff::Timestamp> {
+    line.strip_prefix("{\"time\":\"")?.split_once('"')?.0.parse().ok()
 }

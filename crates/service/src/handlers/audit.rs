@@ -1,24 +1,31 @@
-//! DescribeEtcdAuditLog: who changed what, of the caller's own account.
+//! DescribeEtcdAuditLog: the records of the caller's own account, each authorized by its own region and action.
 
+use std::collections::HashMap;
 use std::sync::Arc;
 
 use cetcd_api::{
-    Code, Error,
-    actions::{DescribeEtcdAuditLog, DescribeEtcdAuditLogRequest, DescribeEtcdAuditLogResponse},
-    structures::EtcdAuditRecord,
+    Action, ActionInfo, Class, Code, Error, Language, Product, SERVICE, Target,
+    actions::{
+        DescribeEtcdAuditLog, DescribeEtcdAuditLogRequest, DescribeEtcdAuditLogResponse, DescribeEtcdKeys,
+        ListAccessKeys,
+    },
+    structures::{EtcdAuditDropped, EtcdAuditRecord},
 };
 use cetcd_identity::Resource;
-use jiff::Timestamp;
+use tokio::sync::Semaphore;
 
 use crate::{
     Context, Credentials, Handler, Service,
-    audit::{AuditRecord, Wanted, read_back},
+    audit::{Dropped, Position, Record, Wanted, read_back, shortened},
 };
 
-/// Records a page where the request does not say.
+/// The default size of a page.
 const PAGE: usize = 50;
-/// Characters of a request that are shown.
-const PARAMETERS: usize = 4096;
+/// The most characters of parameters or of a message that are shown. Earlier releases recorded them without a limit.
+const SHOWN: usize = 4096;
+
+/// Each request reads the whole log, so only a few may run at once.
+static READERS: Semaphore = Semaphore::const_new(2);
 
 impl Handler<DescribeEtcdAuditLog> for Service {
     async fn handle(
@@ -26,9 +33,13 @@ impl Handler<DescribeEtcdAuditLog> for Service {
         context: &Context,
         request: DescribeEtcdAuditLogRequest,
     ) -> Result<DescribeEtcdAuditLogResponse, Error> {
-        let before = request.before.as_deref().filter(|text| !text.is_empty()).map(moment).transpose()?;
+        let before = request.before.as_deref().filter(|text| !text.is_empty()).map(position).transpose()?;
         let Some(options) = self.audit.clone() else {
-            return Ok(DescribeEtcdAuditLogResponse { records: Some(Vec::new()), next: None });
+            return Ok(DescribeEtcdAuditLogResponse {
+                records: Some(Vec::new()),
+                next: None,
+                dropped: Some(Vec::new()),
+            });
         };
         let wanted = Wanted {
             account: context.account.to_string(),
@@ -38,17 +49,18 @@ impl Handler<DescribeEtcdAuditLog> for Service {
             most: request.limit.and_then(|limit| usize::try_from(limit).ok()).unwrap_or(PAGE),
         };
         let caller = context.clone();
-        // What is about no instance is the account's.
-        let may_see = move |instance: Option<&str>| match instance {
-            Some(id) => caller.may(&caller.instance(id)),
-            None => caller.may(&Resource::everything("cetcd", &caller.region, &caller.account)),
+        let may_see = move |record: &Record| {
+            let there = in_region_of(&caller, record);
+            there.may(&resource(&there, record, SERVICE))
         };
-        let (accounts, account) = (Arc::clone(&self.accounts), Arc::clone(&context.account));
-        let name_of = move |user: &str| accounts.user_name(&account, user);
-        let read = tokio::task::spawn_blocking(move || read_back(&options, &wanted, may_see, name_of)).await;
-        let page = read.map_err(|error| error.to_string()).and_then(|page| page.map_err(|error| error.to_string()));
-        let page = page.map_err(|reason| {
-            tracing::error!(reason, "cannot read the audit log");
+        let complete = self.completion(&context.account);
+        let permit = READERS.acquire().await;
+        let read = tokio::task::spawn_blocking(move || {
+            let _permit = permit;
+            read_back(&options, &wanted, complete, may_see)
+        });
+        let page = read.await.map_err(std::io::Error::from).flatten().map_err(|error| {
+            tracing::error!(%error, "cannot read the audit log");
             Error::new(
                 Code::InternalErrorUnexpectedInternal,
                 "The audit log cannot be read. Check the server log for the cause.",
@@ -56,33 +68,85 @@ impl Handler<DescribeEtcdAuditLog> for Service {
             )
         })?;
         Ok(DescribeEtcdAuditLogResponse {
-            records: Some(page.records.into_iter().map(shown).collect()),
+            records: Some(page.records.into_iter().map(|record| shown(context, record)).collect()),
             next: page.next.map(|next| next.to_string()),
+            dropped: Some(page.dropped.iter().map(|dropped| shown_dropped(context, dropped)).collect()),
         })
     }
 }
 
-fn moment(text: &str) -> Result<Timestamp, Error> {
-    text.parse().map_err(|_| {
+impl Service {
+    /// Returns a function that adds the user's name and the created instance to the records of earlier releases.
+    fn completion(&self, account: &str) -> impl Fn(&mut Record) + Send + use<> {
+        let accounts = Arc::clone(&self.accounts);
+        // An instance's time of creation is that of the request that created it.
+        let instances = self.view.instances_where(|instance| instance.account == account);
+        let created: HashMap<_, _> = instances.iter().map(|one| (one.created_at, one.id.to_string())).collect();
+        move |record| {
+            if record.user_name.is_none() {
+                record.user_name = accounts.user_name(&record.account, &record.user);
+            }
+            if record.action == "CreateEtcdInstance" && record.created_instance.is_none() && record.has_effect() {
+                record.created_instance = created.get(&record.time).cloned();
+            }
+        }
+    }
+}
+
+fn position(text: &str) -> Result<Position, Error> {
+    Position::parse(text).ok_or_else(|| {
         Error::wrong_value(text, "Before")
             .expected("a time such as 2026-12-24T18:00:00Z", "时间，如 2026-12-24T18:00:00Z")
     })
 }
 
-fn shown(record: AuditRecord) -> EtcdAuditRecord {
-    let (instance_id, dry_run) = (record.instance().map(str::to_owned), Some(record.is_dry_run()));
-    let parameters = record.parameters.map(|parameters| {
-        let mut text = parameters.to_string();
-        if let Some((end, _)) = text.char_indices().nth(PARAMETERS) {
-            text.truncate(end);
-        }
-        text
-    });
+/// The caller as if it had asked in the record's region, so that the region of the request cannot bypass a policy.
+fn in_region_of(caller: &Context, record: &Record) -> Context {
+    Context { region: record.region.as_str().into(), ..caller.clone() }
+}
+
+/// The resource that a record is about. If it names none, this is everything that the account has in `service`.
+fn resource(context: &Context, record: &Record, service: &'static str) -> Resource {
+    let prometheus = match cetcd_api::find(&record.action).map(|action| action.target) {
+        Some(Target::Prometheus(parameter)) => record.parameter(parameter),
+        _ => None,
+    };
+    match (prometheus, record.instance()) {
+        (Some(id), _) if service == SERVICE => context.prometheus(id),
+        (_, Some(id)) if service == SERVICE => context.instance(id),
+        _ => Resource::everything(service, &context.region, &context.account),
+    }
+}
+
+/// The action that a caller needs to see the parameters and the message of a record. `None` if they show nothing that
+/// read-only access to the resource does not show.
+fn guard(record: &Record) -> Option<&'static ActionInfo> {
+    // Commands on the host are not in the registry. They concern the account's key pairs or the whole service.
+    let Some(action) = cetcd_api::find(&record.action) else { return Some(ListAccessKeys::INFO) };
+    if action.class == Class::Secret && action.request.iter().any(|field| field.name == "Key") {
+        return Some(DescribeEtcdKeys::INFO);
+    }
+    (action.class == Class::Secret || action.product != Product::Cetcd).then_some(action)
+}
+
+fn shown(caller: &Context, record: Record) -> EtcdAuditRecord {
+    let there = in_region_of(caller, &record);
+    let is_withheld = guard(&record)
+        .is_some_and(|action| there.require_action(action, &resource(&there, &record, action.product.name())).is_err());
+    let (instance_id, dry_run) = (record.instance().map(|id| shortened(id, 64)), Some(record.is_dry_run()));
+    let mut parameters = record.parameters.filter(|_| !is_withheld).map(|parameters| parameters.to_string());
+    let mut is_truncated = record.truncated;
+    if let Some(text) = &mut parameters
+        && let Some((end, _)) = text.char_indices().nth(SHOWN)
+    {
+        text.truncate(end);
+        is_truncated = true;
+    }
     EtcdAuditRecord {
         time: record.time.to_string(),
         action: record.action,
         outcome: record.outcome,
-        message: record.message,
+        message: record.message.filter(|_| !is_withheld).map(|message| shortened(&message, SHOWN)),
         user: record.user,
         secret_id: record.secret_id,
         region: record.region,
@@ -94,5 +158,23 @@ fn shown(record: AuditRecord) -> EtcdAuditRecord {
         user_name: record.user_name,
         instance_id,
         dry_run,
+        actor: record.actor,
+        actor_id: record.actor_id,
+        truncated: Some(is_truncated),
+        withheld: Some(is_withheld),
+    }
+}
+
+fn shown_dropped(context: &Context, dropped: &Dropped) -> EtcdAuditDropped {
+    let message = match context.language {
+        Language::En => dropped.reason.english(),
+        Language::Zh => dropped.reason.chinese(),
+    };
+    EtcdAuditDropped {
+        reason: dropped.reason.as_str().to_owned(),
+        message: message.to_owned(),
+        count: dropped.records,
+        from: dropped.from.to_string(),
+        to: dropped.to.to_string(),
     }
 }

@@ -106,7 +106,7 @@ impl Handler<AssumeRole> for Service {
         }
         let policy = request.policy.filter(|policy| !policy.is_empty());
         let policy = policy.map(|policy| document(account, &policy)).transpose()?;
-        let role = Role { account: account.to_owned(), id: role.id };
+        let role = Role { account: account.to_owned(), id: role.id, login: None };
         let (credentials, expires) = self.session(context, request.role_session_name, Some(role), policy, seconds);
         let expiration = expires.strftime(TIME).to_string();
         Ok(AssumeRoleResponse { credentials, expired_time: expires.as_second(), expiration })
@@ -148,7 +148,8 @@ impl Handler<AssumeRoleWithWebIdentity> for Service {
             issuer = claims.issuer,
             "assuming a role with an OIDC token"
         );
-        let role = Role { account: account.to_owned(), id: role.id };
+        let subject = format!("{}/{}", login.provider, login.subject);
+        let role = Role { account: account.to_owned(), id: role.id, login: Some(subject) };
         let anonymous = Context { secret_id: "".into(), ..context.clone() };
         let (credentials, expires) = self.session(&anonymous, request.role_session_name, Some(role), None, seconds);
         Ok(AssumeRoleWithWebIdentityResponse {

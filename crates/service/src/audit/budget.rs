@@ -1,0 +1,92 @@
+//! Decides which records a full log drops. The space is divided among accounts, then among an account's callers, then among
+//! a caller's actions, so a flood of requests displaces only its own records.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use super::Record;
+
+/// Refusals may keep one in this many bytes of their account's budget, even if successful requests could use them.
+const RESERVED_FOR_REFUSALS: u64 = 8;
+
+/// Records that share a budget. The order of the fields is the order in which the space is divided.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Stream {
+    account: String,
+    is_refused: bool,
+    caller: String,
+    action: String,
+}
+
+impl Stream {
+    pub(super) fn of(record: &Record) -> Self {
+        // Not the name of a role session, of which a caller can choose any number.
+        let role = || record.user.split_once(':').filter(|_| record.session.is_some()).map(|(role, _)| role);
+        let caller = record.actor_id.as_deref().or(record.actor.as_deref()).or_else(role).unwrap_or(&record.user);
+        Self {
+            account: record.account.clone(),
+            is_refused: !record.has_effect(),
+            caller: caller.to_owned(),
+            action: record.action.clone(),
+        }
+    }
+}
+
+/// The time and size of every record, by stream.
+#[derive(Debug, Default)]
+pub(super) struct Usage(BTreeMap<Stream, Vec<(Timestamp, u64)>>);
+
+type Streams = [(Stream, Vec<(Timestamp, u64)>)];
+
+impl Usage {
+    pub(super) fn add(&mut self, record: &Record, bytes: u64) {
+        self.0.entry(Stream::of(record)).or_default().push((record.time, bytes));
+    }
+
+    /// For each stream that exceeds its part of `budget`, returns the time of its newest record that does not fit.
+    pub(super) fn cutoffs(self, budget: u64) -> BTreeMap<Stream, Timestamp> {
+        let mut streams: Vec<_> = self.0.into_iter().collect();
+        for (_, records) in &mut streams {
+            records.sort_unstable();
+        }
+        let accounts = divide(&streams, budget, |stream| &stream.account);
+        let kinds = accounts.into_iter().flat_map(|(streams, budget)| by_outcome(streams, budget));
+        let callers = kinds.flat_map(|(streams, budget)| divide(streams, budget, |stream| &stream.caller));
+        let actions = callers.flat_map(|(streams, budget)| divide(streams, budget, |stream| &stream.action));
+        let cutoff = |(streams, budget): (&Streams, u64)| {
+            let (stream, records) = streams.first()?;
+            let mut used = 0;
+            let (time, _) = records.iter().rev().find(|(_, bytes)| {
+                used += bytes;
+                used > budget
+            })?;
+            Some((stream.clone(), *time))
+        };
+        actions.filter_map(cutoff).collect()
+    }
+}
+
+fn bytes(streams: &Streams) -> u64 {
+    streams.iter().flat_map(|(_, records)| records).map(|(_, bytes)| bytes).sum()
+}
+
+/// Divides `budget` equally among the groups with the same `key`. The space that a group does not need goes to the others.
+fn divide(streams: &Streams, mut budget: u64, key: fn(&Stream) -> &String) -> Vec<(&Streams, u64)> {
+    let groups = streams.chunk_by(|(one, _), (next, _)| key(one) == key(next));
+    let mut groups: Vec<_> = groups.map(|group| (group, bytes(group))).collect();
+    groups.sort_by_key(|(_, needed)| *needed);
+    for (remaining, (_, share)) in (1..=groups.len() as u64).rev().zip(&mut groups) {
+        *share = (*share).min(budget / remaining);
+        budget -= *share;
+    }
+    groups
+}
+
+/// Divides an account's budget. Its successful requests come first.
+fn by_outcome(streams: &Streams, budget: u64) -> [(&Streams, u64); 2] {
+    let (successful, refused) = streams.split_at(streams.partition_point(|(stream, _)| !stream.is_refused));
+    let reserved = bytes(refused).min(budget / RESERVED_FOR_REFUSALS);
+    let first = bytes(successful).min(budget - reserved);
+    [(successful, first), (refused, budget - first)]
+}

@@ -1,0 +1,231 @@
+//! The content of a record, and the limits on its size.
+
+use std::time::Duration;
+
+use cetcd_api::{ActionInfo, Code, DRY_RUN, Language, Product, Target};
+use jiff::Timestamp;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+use super::{OK, notice::Notice};
+use crate::{Context, Credentials, Outcome, accounts::Session};
+
+/// The most bytes of parameters in the record of a successful request.
+const PARAMETER_BYTES: usize = 16 << 10;
+/// The same for a refused request, which needs no permission and may contain anything.
+const REFUSED_PARAMETER_BYTES: usize = 1 << 10;
+/// The most characters of an error message or of an actor's name.
+const TEXT_CHARACTERS: usize = 512;
+
+/// One line of the audit log. `time` must stay the first field and `notice` the last: readers find them without parsing.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Record {
+    pub(crate) time: Timestamp,
+    pub(crate) request_id: String,
+    pub(crate) account: String,
+    pub(crate) user: String,
+    /// The name at the time of the request. The user may be renamed or deleted later.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) user_name: Option<String>,
+    pub(crate) secret_id: String,
+    /// The name that the caller chose for its temporary key pair.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) session: Option<String>,
+    /// Who assumed the role: `ACCOUNT/NAME` or `oidc/PROVIDER/SUBJECT`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) actor: Option<String>,
+    /// The actor's numeric ID, if it is a user.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) actor_id: Option<String>,
+    pub(crate) action: String,
+    pub(crate) region: String,
+    pub(crate) source_ip: String,
+    /// The statement that allowed the request, if policies limit the caller. A refusal names it in the message.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) decided: Option<String>,
+    /// Secrets are redacted. Null if the parameters could not be decoded.
+    pub(crate) parameters: Option<Value>,
+    /// Whether the parameters were shortened.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) truncated: bool,
+    /// The ID of the instance that the request created, which is not among its parameters.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) created_instance: Option<String>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(super) dry_run: bool,
+    /// `OK`, or the error code.
+    pub(crate) outcome: String,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(crate) message: Option<String>,
+    pub(crate) milliseconds: u64,
+    /// Present only in the log's records about itself.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) notice: Option<Notice>,
+}
+
+/// The names behind a request. Look them up before the request runs, because it may delete its own user or key pair.
+#[derive(Debug)]
+pub struct Caller {
+    name: Option<String>,
+    actor: Option<Actor>,
+}
+
+/// The user or OIDC identity that assumed a role.
+#[derive(Debug)]
+struct Actor {
+    name: String,
+    id: Option<String>,
+}
+
+impl Caller {
+    /// Looks up the caller of a request.
+    pub fn of(context: &Context, credentials: &dyn Credentials) -> Self {
+        let actor = context.access.session().and_then(|session| Actor::of(session, credentials));
+        Self { name: credentials.user_name(&context.account, &context.user), actor }
+    }
+}
+
+impl Actor {
+    fn of(session: &Session, credentials: &dyn Credentials) -> Option<Self> {
+        if let Some(login) = &session.role.as_ref()?.login {
+            return Some(Self { name: shortened(&format!("oidc/{login}"), TEXT_CHARACTERS), id: None });
+        }
+        let pair = credentials.find(session.issuer.as_deref()?)?;
+        Some(Self::user(&pair.account, &pair.user, credentials.user_name(&pair.account, &pair.user).as_deref()))
+    }
+
+    fn user(account: &str, user: &str, name: Option<&str>) -> Self {
+        Self { name: format!("{account}/{}", name.unwrap_or(user)), id: Some(user.to_owned()) }
+    }
+
+    /// The actor of the role session that `response` grants.
+    fn of_granted(response: &Value, credentials: &dyn Credentials) -> Option<Self> {
+        let granted = &response["Credentials"];
+        let pair = credentials.temporary(granted["TmpSecretId"].as_str()?, granted["Token"].as_str()?)?;
+        Self::of(pair.session.as_ref()?, credentials)
+    }
+}
+
+impl Record {
+    /// The records of a finished request: one for the caller's account, and one for the account of a role that it assumed.
+    ///
+    /// A refused request is never recorded in another account, and so an unsigned one is not recorded at all. Otherwise a
+    /// stranger could use up that account's budget.
+    pub fn of_request(
+        context: &Context,
+        caller: Caller,
+        action: &ActionInfo,
+        outcome: &Outcome,
+        duration: Duration,
+        credentials: &dyn Credentials,
+    ) -> Vec<Self> {
+        let (parameters, failure) = (outcome.parameters.as_ref(), outcome.result.as_ref().err());
+        let role_owner =
+            parameters.filter(|_| action.product == Product::Sts && failure.is_none()).and_then(role_owner);
+        let is_creation = action.target == Target::NewInstance;
+        let body = outcome.result.as_ref().ok().filter(|_| is_creation || role_owner.is_some());
+        let body: Value = body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
+        let actor =
+            caller.actor.filter(|_| role_owner.is_none()).or_else(|| Actor::of_granted(&body["Response"], credentials));
+        let (actor, actor_id) = actor.map_or((None, None), |actor| (Some(actor.name), actor.id));
+        let mut own = Self {
+            time: context.now,
+            request_id: context.request_id.to_string(),
+            account: context.account.to_string(),
+            user: context.user.to_string(),
+            user_name: caller.name,
+            secret_id: context.secret_id.to_string(),
+            session: context.access.session().map(|session| session.name.clone()),
+            actor,
+            actor_id,
+            action: action.name.to_owned(),
+            region: context.region.to_string(),
+            source_ip: context.source_ip.to_string(),
+            decided: parameters.and_then(|parameters| context.allowed_by(parameters)),
+            created_instance: body["Response"]["InstanceId"].as_str().map(str::to_owned),
+            dry_run: outcome.is_dry_run,
+            outcome: failure.map_or(OK, |error| error.code().as_str()).to_owned(),
+            message: failure.map(|error| shortened(error.message(Language::En), TEXT_CHARACTERS)),
+            milliseconds: u64::try_from(duration.as_millis()).unwrap_or(u64::MAX),
+            ..Self::default()
+        };
+        if let Some(parameters) = parameters {
+            own.set_parameters(parameters);
+        }
+        let for_owner = role_owner.filter(|owner| *owner != own.account).map(|owner| {
+            // A bare name such as `root` would pass for a user of the owner's account.
+            let user_name =
+                (!own.account.is_empty()).then(|| Actor::user(&own.account, &own.user, own.user_name.as_deref()).name);
+            Self { account: owner.to_owned(), user_name, decided: None, ..own.clone() }
+        });
+        Some(own).filter(|own| !own.account.is_empty()).into_iter().chain(for_owner).collect()
+    }
+
+    /// Sets the parameters, shortened to the limit for the record's outcome. Each text and list is shortened separately,
+    /// so that padding one parameter does not hide the others.
+    pub(super) fn set_parameters(&mut self, parameters: &Value) {
+        let limit = if self.has_effect() { PARAMETER_BYTES } else { REFUSED_PARAMETER_BYTES };
+        let fits = |value: &Value| value.to_string().len() <= limit;
+        self.truncated = !fits(parameters);
+        self.parameters = Some(if self.truncated {
+            let mut attempts = [(4096, 64), (1024, 32), (256, 16), (64, 4), (24, 1)].into_iter();
+            let fitting =
+                attempts.find_map(|(characters, items)| Some(pruned(parameters, characters, items)).filter(fits));
+            // The instance decides who may see the record.
+            let instance = || parameters["InstanceId"].as_str().map(|id| shortened(id, 24));
+            fitting.unwrap_or_else(|| serde_json::json!({ "InstanceId": instance() }))
+        } else {
+            parameters.clone()
+        });
+    }
+
+    /// The record as JSON.
+    pub(super) fn line(&self) -> String {
+        serde_json::to_string(self).expect("a record has only string keys")
+    }
+
+    /// The ID of the instance that the request named or created.
+    pub(crate) fn instance(&self) -> Option<&str> {
+        self.created_instance.as_deref().or_else(|| self.parameter("InstanceId"))
+    }
+
+    /// The value of a text parameter.
+    pub(crate) fn parameter(&self, name: &str) -> Option<&str> {
+        self.parameters.as_ref()?.get(name)?.as_str()
+    }
+
+    /// Records of earlier releases lack `dry_run`, but their outcome or parameters show a dry run that succeeded.
+    pub(crate) fn is_dry_run(&self) -> bool {
+        self.dry_run
+            || self.outcome == Code::DryRunOperation.as_str()
+            || self.parameters.as_ref().is_some_and(|parameters| parameters[DRY_RUN.name] == true)
+    }
+
+    /// Whether the request succeeded and was not a dry run.
+    pub(crate) fn has_effect(&self) -> bool {
+        self.outcome == OK && !self.is_dry_run()
+    }
+}
+
+/// The account of the role that a request asks for.
+fn role_owner(parameters: &Value) -> Option<&str> {
+    parameters["RoleArn"].as_str()?.strip_prefix("qcs::cam::uin/")?.split(':').next()
+}
+
+/// The first `characters` of `text`, followed by `…` if there are more.
+pub(crate) fn shortened(text: &str, characters: usize) -> String {
+    text.char_indices().nth(characters).map_or_else(|| text.to_owned(), |(end, _)| format!("{}…", &text[..end]))
+}
+
+fn pruned(value: &Value, characters: usize, items: usize) -> Value {
+    let prune = |value| pruned(value, characters, items);
+    match value {
+        Value::String(text) => shortened(text, characters).into(),
+        Value::Array(list) => list.iter().take(items).map(prune).collect(),
+        Value::Object(fields) => {
+            let given = fields.iter().filter(|(_, value)| !value.is_null());
+            Value::Object(given.map(|(name, value)| (name.clone(), prune(value))).collect())
+        }
+        other => other.clone(),
+    }
+}

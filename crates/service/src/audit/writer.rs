@@ -1,0 +1,212 @@
+//! The one thread that writes the log, and the queue in front of it.
+
+use std::collections::VecDeque;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use cetcd_core::Clock;
+use tokio::sync::mpsc::{self, error::SendTimeoutError};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
+
+use super::log::Log;
+use super::notice::{Dropped, Reason};
+use super::{AuditOptions, Record, inbox};
+use crate::Error;
+
+/// How many records may wait for the thread.
+const QUEUE: usize = 4096;
+/// How many records are held in memory while the log cannot be written. Refusals may take half of the places.
+const BACKLOG: usize = 1024;
+/// How long a request waits for a place in the queue. A flood is slowed down instead of displacing other records.
+const QUEUED_WITHIN: Duration = Duration::from_secs(30);
+/// How long a response waits for its record to be written. A rotation or a slow disk must not stall the API.
+const WRITTEN_WITHIN: Duration = Duration::from_secs(1);
+/// The time between two rounds of [`Writer::catch_up`].
+const TICK: Duration = Duration::from_secs(1);
+
+enum Message {
+    Record(Box<Record>, oneshot::Sender<()>),
+    CatchUp(Option<oneshot::Sender<()>>),
+}
+
+/// The records that were lost since the last notice.
+struct Losses {
+    counts: Mutex<Vec<Dropped>>,
+    on_loss: Box<dyn Fn() + Send + Sync>,
+}
+
+impl Losses {
+    fn counts(&self) -> MutexGuard<'_, Vec<Dropped>> {
+        self.counts.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    fn add(&self, record: &Record) {
+        tracing::error!(line = record.line(), "cannot write the audit log; this record appears only in the server log");
+        Dropped::one(record, Reason::NotWritten).add_to(&mut self.counts());
+        (self.on_loss)();
+    }
+}
+
+/// A handle to the thread that writes the log.
+#[derive(Clone)]
+pub struct AuditLog {
+    queue: mpsc::Sender<Message>,
+    losses: Arc<Losses>,
+}
+
+impl AuditLog {
+    /// Opens the log and starts the thread, which exits when the last handle is dropped. `on_loss` is called for each record
+    /// that cannot be written.
+    pub fn open(
+        options: AuditOptions,
+        clock: Arc<dyn Clock>,
+        on_loss: impl Fn() + Send + Sync + 'static,
+    ) -> Result<Self, Error> {
+        let log = Log::open(options.clone()).map_err(|source| Error::Audit { path: options.path.clone(), source })?;
+        let losses = Arc::new(Losses { counts: Mutex::default(), on_loss: Box::new(on_loss) });
+        let writer = Writer {
+            log,
+            options,
+            clock,
+            losses: Arc::clone(&losses),
+            backlog: VecDeque::new(),
+            is_synced: true,
+            is_failing: false,
+        };
+        let (queue, messages) = mpsc::channel(QUEUE);
+        tokio::task::spawn_blocking(move || writer.run(messages));
+        let ticks = queue.downgrade();
+        tokio::spawn(async move {
+            // A full queue only postpones the round.
+            while ticks.upgrade().map(|queue| drop(queue.try_send(Message::CatchUp(None)))).is_some() {
+                tokio::time::sleep(TICK).await;
+            }
+        });
+        Ok(Self { queue, losses })
+    }
+
+    /// Adds a record, and normally returns once it is in the file.
+    pub async fn record(&self, record: Record) {
+        let (done, written) = oneshot::channel();
+        match self.queue.send_timeout(Message::Record(Box::new(record), done), QUEUED_WITHIN).await {
+            Ok(()) => drop(timeout(WRITTEN_WITHIN, written).await),
+            Err(SendTimeoutError::Timeout(message) | SendTimeoutError::Closed(message)) => {
+                if let Message::Record(record, _) = message {
+                    self.losses.add(&record);
+                }
+            }
+        }
+    }
+
+    /// Waits until all earlier records are written and synced, including those of commands on the host.
+    pub async fn flush(&self) {
+        let (done, written) = oneshot::channel();
+        let flushed = async {
+            if self.queue.send(Message::CatchUp(Some(done))).await.is_ok() {
+                let _ = written.await;
+            }
+        };
+        if timeout(QUEUED_WITHIN, flushed).await.is_err() {
+            tracing::warn!("timed out waiting for the audit log to be written");
+        }
+    }
+}
+
+struct Writer {
+    log: Log,
+    options: AuditOptions,
+    clock: Arc<dyn Clock>,
+    losses: Arc<Losses>,
+    /// Records whose write is retried, the oldest first.
+    backlog: VecDeque<Record>,
+    is_synced: bool,
+    /// Whether the last round failed. A failure is logged once, when it starts.
+    is_failing: bool,
+}
+
+impl Writer {
+    fn run(mut self, mut messages: mpsc::Receiver<Message>) {
+        while let Some(message) = messages.blocking_recv() {
+            let done = match message {
+                Message::Record(record, done) => {
+                    self.write(*record);
+                    Some(done)
+                }
+                Message::CatchUp(done) => {
+                    self.catch_up();
+                    done
+                }
+            };
+            if let Some(done) = done {
+                let _ = done.send(());
+            }
+        }
+        self.catch_up();
+    }
+
+    fn write(&mut self, record: Record) {
+        self.is_synced = false;
+        if self.backlog.is_empty() && self.log.append(&record, self.clock.now()).is_ok() {
+            return;
+        }
+        if self.backlog.len() < if record.has_effect() { BACKLOG } else { BACKLOG / 2 } {
+            // The service may stop before the retry succeeds.
+            tracing::warn!(line = record.line(), "cannot write the audit log; retrying this record");
+            self.backlog.push_back(record);
+        } else {
+            self.losses.add(&record);
+        }
+    }
+
+    /// Retries the backlog, reports losses, takes the records of commands on the host, and syncs the file.
+    fn catch_up(&mut self) {
+        let result = self.retry().and_then(|()| self.take_inbox()).and(self.sync());
+        if let Some(error) = result.as_ref().err().filter(|_| !self.is_failing) {
+            tracing::error!(%error, path = %self.options.path.display(), "cannot update the audit log; retrying");
+        }
+        self.is_failing = result.is_err();
+    }
+
+    fn retry(&mut self) -> std::io::Result<()> {
+        while let Some(record) = self.backlog.front() {
+            self.is_synced = false;
+            self.log.append(record, self.clock.now())?;
+            self.backlog.pop_front();
+        }
+        // The lock is not held during the write, because requests take it too.
+        let lost = std::mem::take(&mut *self.losses.counts());
+        if lost.is_empty() {
+            return Ok(());
+        }
+        self.is_synced = false;
+        self.log.append_lost(&lost, self.clock.now()).inspect_err(|_| {
+            for lost in lost {
+                lost.add_to(&mut self.losses.counts());
+            }
+        })
+    }
+
+    /// A file that cannot be read stays in the inbox and does not hold up the others.
+    fn take_inbox(&mut self) -> std::io::Result<()> {
+        let mut result = Ok(());
+        for path in inbox::waiting(&self.options)? {
+            match inbox::take(&path) {
+                Ok(records) => records.into_iter().for_each(|record| self.write(record)),
+                Err(error) => result = Err(std::io::Error::other(format!("{}: {error}", path.display()))),
+            }
+            if !self.backlog.is_empty() {
+                break;
+            }
+        }
+        result
+    }
+
+    fn sync(&mut self) -> std::io::Result<()> {
+        if !self.is_synced {
+            self.log.sync()?;
+            self.is_synced = true;
+        }
+        Ok(())
+    }
+}
