@@ -193,7 +193,7 @@ def test_audit_log_shows_user_names_instances_and_dry_runs(server, orders):
         ["ResizeEtcdInstance", "OK", "alice", orders],
         ["EnableEtcdInstanceDeletionProtection", "dry-run", "alice", orders],
     ]
-    assert rows("--instance", orders)[-1] == ["CreateEtcdInstance", "OK", "root", orders]
+    assert rows("--instance", orders, "--limit", "1000")[-1] == ["CreateEtcdInstance", "OK", "root", orders]
 
 
 @pytest.mark.parametrize("language", ["en-US", "zh-CN"])

@@ -77,6 +77,7 @@ def test_a_job_with_a_token_of_its_provider_takes_on_a_role_and_nobody_else_does
         nobody.etcd.call_json("DescribeEtcdInstances", {}, options={"SkipSign": True})
     told = cetcd(server, "audit", "list", "--output", "json")
     assert [(record["Action"], record["Outcome"]) for record in told if record["Action"] == ACTION] == [(ACTION, "OK")]
+    assert {record["Actor"] for record in told if record["Action"] in (ACTION, "DeleteEtcdInstance")} == {"oidc/ci/deploy"}
     assert made["Token"] not in json.dumps(told) and "eyJ" not in json.dumps(told)
 
     cetcd(server, "access", "role", "delete", "deployer")

@@ -106,7 +106,7 @@ def test_deletion_protection_applies(server):
 def test_audit_log_verifies_and_continues(server):
     cetcd(server, "access", "user", "create", "later")
     cetcd(server, "access", "user", "delete", "later")
-    assert {"CreateRole", "DeleteUser"} <= {record["Action"] for record in cetcd(server, "audit", "list", "-o", "json")}
+    assert {"CreateRole", "DeleteUser"} <= {record["Action"] for record in cetcd(server, "audit", "list", "--limit", "1000", "-o", "json")}
     cetcd(server, "audit", "verify")
 
 

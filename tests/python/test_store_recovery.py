@@ -94,7 +94,8 @@ def test_a_change_reaches_the_bucket_encrypted_with_its_audit_record(storage):
     last = storage.host(key_of(old))
     storage.store(last, "recover")
     assert "created-before-the-stop" in users(last.start())
-    assert (last.data_dir / "audit.log").read_text() == (new.data_dir / "audit.log").read_text()
+    assert cetcd(last, "audit", "list", "-o", "json")[0]["Action"] == "store recover"
+    assert (last.data_dir / "audit.log").read_text().splitlines()[:-1] == (new.data_dir / "audit.log").read_text().splitlines()
 
 
 def test_recovery_with_wrong_settings_fails_and_changes_nothing(storage):

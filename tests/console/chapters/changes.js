@@ -53,5 +53,5 @@ chapter('the audit log says who changed what', async ({ page }) => {
   await isSound(page, 'the audit log');
   await picture(page, 'audit');
   await page.getByRole('searchbox').fill('etcd-00000000');
-  await page.getByRole('heading', { name: 'No change requests found' }).waitFor();
+  await page.getByRole('heading', { name: 'No records found' }).waitFor();
 });
