@@ -11,6 +11,7 @@ import type {
   Etcd,
   EtcdActivity,
   EtcdAdvancedSettings,
+  EtcdAuditDropped,
   EtcdAuditRecord,
   EtcdAutoCompactionSettings,
   EtcdBackup,
@@ -424,6 +425,7 @@ export interface DescribeEtcdAuditLogRequest {
 export interface DescribeEtcdAuditLogResponse {
   Records?: EtcdAuditRecord[] | null
   Next?: string | null
+  Dropped?: EtcdAuditDropped[] | null
   RequestId: string
 }
 

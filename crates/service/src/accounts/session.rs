@@ -45,6 +45,9 @@ pub struct Role {
     /// The facts on which it was assumed. Absent in tokens of earlier releases.
     #[serde(default)]
     pub grant: Option<Grant>,
+    /// `PROVIDER/SUBJECT` of the OIDC token that assumed it, for the audit log.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub login: Option<String>,
 }
 
 /// What a new temporary key pair is to be.
