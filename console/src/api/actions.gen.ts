@@ -48,6 +48,7 @@ import type {
   GroupInfo,
   GroupMemberInfo,
   InstanceConfig,
+  PolicyProblem,
   RPCMethod,
   RegionInstance,
   RoleInfo,
@@ -1079,6 +1080,13 @@ export interface ListPoliciesResponse {
   RequestId: string
 }
 
+export type ListPolicyProblemsRequest = Record<string, never>
+
+export interface ListPolicyProblemsResponse {
+  Problems: PolicyProblem[]
+  RequestId: string
+}
+
 export interface ListUsersForGroupRequest {
   GroupId: number
   Page?: number | null
@@ -1537,6 +1545,7 @@ export interface Actions {
   ListGroups: { request: ListGroupsRequest; response: ListGroupsResponse }
   ListGroupsForUser: { request: ListGroupsForUserRequest; response: ListGroupsForUserResponse }
   ListPolicies: { request: ListPoliciesRequest; response: ListPoliciesResponse }
+  ListPolicyProblems: { request: ListPolicyProblemsRequest; response: ListPolicyProblemsResponse }
   ListUsers: { request: ListUsersRequest; response: ListUsersResponse }
   ListUsersForGroup: { request: ListUsersForGroupRequest; response: ListUsersForGroupResponse }
   ModifyEtcdAttribute: { request: ModifyEtcdAttributeRequest; response: ModifyEtcdAttributeResponse }

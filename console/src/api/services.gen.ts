@@ -42,6 +42,7 @@ export const SERVICE_OF: Record<string, Service | undefined> = {
   ListGroups: 'cam',
   ListGroupsForUser: 'cam',
   ListPolicies: 'cam',
+  ListPolicyProblems: 'cam',
   ListUsers: 'cam',
   ListUsersForGroup: 'cam',
   RemoveUserFromGroup: 'cam',

@@ -427,6 +427,12 @@ export interface InstanceConfig {
   Size: number
 }
 
+export interface PolicyProblem {
+  Kind: string
+  Name: string
+  Message: string
+}
+
 export interface PrometheusCreationParam {
   SubnetId: string
   DataRetention: number

@@ -61,6 +61,9 @@ pub enum Target {
     NewInstance,
     /// The Prometheus instance that this parameter names.
     Prometheus(&'static str),
+    /// The role whose name or ARN is in this parameter, unless the request gives the role's ID. A policy can use either
+    /// the name or the ID, so the handler decides after it has looked the role up.
+    Role(&'static str),
     /// Nothing that the request names by itself: the handler decides for each resource that it comes to. A policy that
     /// allows the action on anything lets the request in.
     Each,

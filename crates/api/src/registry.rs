@@ -116,6 +116,7 @@ macro_rules! for_each_action {
             ListGroups,
             ListGroupsForUser,
             ListPolicies,
+            ListPolicyProblems,
             ListUsers,
             ListUsersForGroup,
             ModifyEtcdAttribute,

@@ -123,6 +123,9 @@ fn compact(field: &FieldInfo, in_request: bool) -> String {
 /// Fields that cetcd adds to the responses of CAM and STS.
 const EXTENSION_RESULTS: [(&str, &str); 1] = [("GetCallerIdentity", "UserName")];
 
+/// Structures that only cetcd's own CAM actions use.
+const EXTENSION_STRUCTURES: [&str; 1] = ["PolicyProblem"];
+
 #[test]
 fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
     let spec: Value = serde_json::from_str(include_str!("../spec/identity.json")).unwrap();
@@ -149,7 +152,7 @@ fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
             holds(info.name, &spec["out"], &published, false);
             assert!(ours.iter().all(|field| field.doc.contains("extension")), "{}", info.name);
         }
-        for info in structures(product) {
+        for info in structures(product).into_iter().filter(|info| !EXTENSION_STRUCTURES.contains(&info.name)) {
             holds(info.name, &spec["structures"][info.name], info.fields, info.usage == Usage::In);
         }
     }
@@ -197,6 +200,10 @@ fn every_action_says_what_it_is_done_to_and_deletes_only_where_it_changes() {
     for info in actions() {
         let named = match info.target {
             Target::Instance(parameter) | Target::Prometheus(parameter) => Some(parameter),
+            Target::Role(parameter) => {
+                assert!(info.request.iter().any(|field| field.name == parameter), "{}", info.name);
+                None
+            }
             Target::NewInstance | Target::Each | Target::Account | Target::Caller => None,
         };
         // What a request could leave out would be decided for nothing in particular.

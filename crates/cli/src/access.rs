@@ -43,7 +43,7 @@ pub struct Test {
     user: String,
     /// The action, such as DeleteEtcdInstance
     action: String,
-    /// Name or ID of the instance
+    /// Name or ID of the instance, ID of the Prometheus instance, or name or ARN of the role
     resource: Option<String>,
     /// Source address to test with [default: this machine's address]
     #[arg(long, value_name = "IP")]

@@ -29,7 +29,7 @@ use super::{
     client::Client,
     output::{print, size, text},
 };
-use cetcd_server::{advisories, disks, serve, settings::Settings, state, storage};
+use cetcd_server::{advisories, disks, policies, serve, settings::Settings, state, storage};
 
 /// What etcd asks of a disk: 99 of 100 writes to its log are durable within this.
 const SYNC: Duration = Duration::from_millis(10);
@@ -79,6 +79,7 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
         ("disk space", space(&settings, on_disk)),
         ("disk speed", speed(on_disk)),
         ("store", runtime.block_on(store(&dir))),
+        ("policies", runtime.block_on(access_policies(&settings, &dir))),
         ("backups", runtime.block_on(backups(&settings, &dir))),
         ("versions", versions(&settings)),
         ("ports", ports()),
@@ -182,6 +183,21 @@ async fn store(dir: &Path) -> Result<Found> {
     }
     state::open_present(dir).await?;
     Ok(Found::Well("the store is readable, and the master key decrypts it".to_owned()))
+}
+
+async fn access_policies(settings: &Settings, dir: &Path) -> Result<Found> {
+    // The `store` check reports why a store does not open.
+    let Ok(state) = state::open_present(dir).await else {
+        return Ok(Found::Warning("access policies were not checked, because there is no readable store".to_owned()));
+    };
+    let problems = policies::problems(settings, state.store.as_ref()).await?;
+    Ok(match problems.first() {
+        None => Found::Well("all stored access policies are valid".to_owned()),
+        Some(first) => Found::Warning(format!(
+            "invalid access policies: {}, such as {first} List an account's with `cetcd access policy check`",
+            problems.len()
+        )),
+    })
 }
 
 async fn backups(settings: &Settings, dir: &Path) -> Result<Found> {

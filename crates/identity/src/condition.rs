@@ -1,5 +1,6 @@
 //! Conditions of a statement: what must hold of a request beside its action and resource.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 
 use ipnet::IpNet;
@@ -9,7 +10,8 @@ use crate::Error;
 use crate::json::{Json, Object};
 use crate::pattern::Pattern;
 use crate::policy::texts;
-use crate::resource::is_misspelt_region;
+
+mod check;
 
 /// What conditions can ask of a request.
 #[derive(Debug, Clone, Copy)]
@@ -89,7 +91,7 @@ impl Comparison {
 
 /// One condition. A `_not_` operator holds where none of its values fits.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Condition {
+struct Condition {
     test: Test,
     holds_where: bool,
 }
@@ -100,23 +102,32 @@ const TIME_OPERATORS: &str =
     "date_equal, date_not_equal, date_less_than, date_less_than_equal, date_greater_than, date_greater_than_equal";
 const TEXT_OPERATORS: &str = "string_equal, string_not_equal, string_equal_ignore_case, string_not_equal_ignore_case, string_like, string_not_like";
 
-impl Condition {
+/// The conditions of a statement. All of them must be true.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Conditions {
+    all: Vec<Condition>,
+    /// A mistake that must not keep a stored policy from loading. [`Conditions::check`] returns it.
+    flaw: Option<Error>,
+}
+
+impl Conditions {
     /// The conditions of a statement, which may have none.
-    pub(crate) fn of(place: &str, value: Option<Json>, about: Subject) -> Result<Vec<Self>, Error> {
+    pub(crate) fn of(place: &str, value: Option<Json>, about: Subject) -> Result<Self, Error> {
         let wanted = [
             r#"an object like {"ip_equal":{"qcs:ip":"10.0.0.0/8"}}"#,
             r#"对象，如 {"ip_equal":{"qcs:ip":"10.0.0.0/8"}}"#,
         ];
         match value {
-            None => Ok(Vec::new()),
+            None => Ok(Self::default()),
             Some(Json::Object(conditions)) => Self::read_all(place, conditions, about),
             Some(_) => Err(Error::WrongKind { place: place.to_owned(), wanted }),
         }
     }
 
     /// All of them: `{"ip_equal": {"qcs:ip": ["10.0.0.0/8"]}}`.
-    fn read_all(place: &str, object: Object, about: Subject) -> Result<Vec<Self>, Error> {
-        let mut conditions = Vec::new();
+    fn read_all(place: &str, object: Object, about: Subject) -> Result<Self, Error> {
+        let mut conditions = Self::default();
+        let mut seen = BTreeSet::new();
         for (operator, keys) in object.0 {
             let place = format!("{place}.{operator}");
             let Json::Object(keys) = keys else {
@@ -125,19 +136,36 @@ impl Condition {
                     wanted: [r#"an object like {"qcs:ip":"10.0.0.0/8"}"#, r#"对象，如 {"qcs:ip":"10.0.0.0/8"}"#],
                 });
             };
+            if keys.0.is_empty() {
+                conditions.flaw.get_or_insert_with(|| Error::EmptyOperator { place: place.clone() });
+            }
             for (key, values) in keys.0 {
                 let place = format!("{place}.{key}");
+                if !seen.insert(place.clone()) {
+                    conditions.flaw.get_or_insert_with(|| Error::Twice { place: place.clone() });
+                }
                 let values = texts(
                     &place,
                     values,
                     [r#"a string or a list of strings, like "10.0.0.0/8""#, r#"字符串或字符串列表，如 "10.0.0.0/8""#],
                 )?;
-                conditions.push(Self::read(&place, &operator, &key, &values, about)?);
+                conditions.all.push(Condition::read(&place, &operator, &key, &values, about)?);
             }
         }
         Ok(conditions)
     }
 
+    pub(crate) fn hold(&self, facts: &Facts<'_>, login: Option<&Login<'_>>) -> bool {
+        self.all.iter().all(|condition| condition.holds(facts, login))
+    }
+
+    /// Returns true if a condition lists the trusted subjects of a provider. Excluding some does not count.
+    pub(crate) fn name_subject(&self) -> bool {
+        self.all.iter().any(|condition| condition.holds_where && matches!(condition.test, Test::Login(SUBJECT, ..)))
+    }
+}
+
+impl Condition {
     fn read(place: &str, operator: &str, key: &str, values: &[String], about: Subject) -> Result<Self, Error> {
         let unknown = |name: &str, known: &str| Error::Unknown {
             place: place.to_owned(),
@@ -194,29 +222,12 @@ impl Condition {
         Ok(Self { test, holds_where })
     }
 
-    /// Whether it says which subject of a provider is meant, and not which is not.
-    pub(crate) fn names_subject(&self) -> bool {
-        self.holds_where && matches!(self.test, Test::Login(SUBJECT, ..))
-    }
-
-    /// Refuses a region that cannot match as it is written. `index` is that of the statement.
-    pub(crate) fn check(&self, index: usize) -> Result<(), Error> {
-        let Test::Region(comparison, wanted) = &self.test else { return Ok(()) };
-        let fits = |pattern: &Pattern, region: &str| comparison.fits(std::slice::from_ref(pattern), region);
-        match wanted.iter().find(|region| is_misspelt_region(region, fits)) {
-            Some(region) => Err(Error::Misspelt {
-                place: format!("statement[{index}].condition"),
-                value: region.as_str().to_owned(),
-            }),
-            None => Ok(()),
-        }
-    }
-
-    pub(crate) fn holds(&self, facts: &Facts<'_>, login: Option<&Login<'_>>) -> bool {
+    fn holds(&self, facts: &Facts<'_>, login: Option<&Login<'_>>) -> bool {
         let fits = match &self.test {
             Test::Ip(networks) => networks.iter().any(|network| network.contains(&facts.ip.to_canonical())),
             Test::Time(order, times) => times.iter().any(|time| match order {
-                Order::Equal => facts.now == *time,
+                // The clock has nanoseconds, so an exact comparison would never be true.
+                Order::Equal => facts.now.as_second() == time.as_second(),
                 Order::Less => facts.now < *time,
                 Order::LessOrEqual => facts.now <= *time,
                 Order::Greater => facts.now > *time,
@@ -246,16 +257,16 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
-    fn read(text: &str) -> Result<Vec<Condition>, Error> {
+    fn read(text: &str) -> Result<Conditions, Error> {
         let Json::Object(object) = serde_json::from_str(text).unwrap() else { panic!("an object") };
-        Condition::read_all("condition", object, Subject::Request)
+        Conditions::read_all("condition", object, Subject::Request)
     }
 
     /// For a request from 10.1.2.3 for ap-guangzhou at noon.
     fn hold(text: &str) -> bool {
         let now = "2026-12-24T12:00:00Z".parse().unwrap();
         let facts = Facts { ip: "::ffff:10.1.2.3".parse().unwrap(), now, region: "ap-guangzhou" };
-        read(text).unwrap().iter().all(|condition| condition.holds(&facts, None))
+        read(text).unwrap().hold(&facts, None)
     }
 
     #[test]
@@ -271,6 +282,12 @@ mod tests {
         assert!(hold(r#"{"date_less_than":{"qcs:current_time":"2026-12-24T20:00:01+08:00"}}"#));
         assert!(!hold(r#"{"date_less_than":{"qcs:current_time":"2026-12-24T20:00:00+08:00"}}"#));
         assert!(hold(r#"{"date_greater_than_equal":{"qcs:current_time":"2026-12-24T12:00:00Z"}}"#));
+    }
+
+    #[test]
+    fn equal_times_are_compared_by_the_second() {
+        assert!(hold(r#"{"date_equal":{"qcs:current_time":"2026-12-24T12:00:00.5Z"}}"#));
+        assert!(!hold(r#"{"date_equal":{"qcs:current_time":"2026-12-24T12:00:01Z"}}"#));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use std::fmt;
 
 /// How many characters of the document an error repeats.
-const ECHO: usize = 64;
+const ECHO: usize = 128;
 
 /// A policy document that cannot be used as it is.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -74,6 +74,27 @@ pub enum Error {
         /// The value.
         value: String,
     },
+    /// A value that no request can match.
+    NeverMatches {
+        /// The place.
+        place: String,
+        /// The value.
+        value: String,
+        /// The reason and the correction, in English and in Chinese.
+        advice: [String; 2],
+    },
+    /// A condition operator without a key. It restricts nothing.
+    EmptyOperator {
+        /// The place, which ends with the operator.
+        place: String,
+    },
+    /// Conditions that no request can meet.
+    Contradiction {
+        /// The place.
+        place: String,
+        /// The condition key, such as `qcs:ip`.
+        key: &'static str,
+    },
     /// A resource of another account.
     OtherAccount {
         /// The account that the policy belongs to.
@@ -88,6 +109,10 @@ fn echo(text: &str) -> String {
 }
 
 impl Error {
+    pub(crate) fn never_matches(place: &str, value: &str, advice: [impl Into<String>; 2]) -> Self {
+        Self::NeverMatches { place: place.to_owned(), value: value.to_owned(), advice: advice.map(Into::into) }
+    }
+
     /// The text in English.
     pub fn english(&self) -> String {
         match self {
@@ -114,7 +139,7 @@ impl Error {
                 echo(action)
             ),
             Self::Resource { place, resource } => format!(
-                "`{}` in `{place}` of the policy document is not a valid resource. Use `*` or a name such as `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234`. The region and account may be empty, and `*` is a wildcard.",
+                "`{}` in `{place}` of the policy document is not a valid resource. Use `*` or a name such as `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234` or `qcs::cam::uin/100000000001:roleName/deployer`. The region and account may be empty, and `*` is a wildcard.",
                 echo(resource)
             ),
             Self::NotAnId { place, resource } => format!(
@@ -124,6 +149,16 @@ impl Error {
             Self::Misspelt { place, value } => format!(
                 "`{}` in `{place}` of the policy document can never match. Check its letter case, and remove spaces and invisible characters.",
                 echo(value)
+            ),
+            Self::NeverMatches { place, value, advice: [advice, _] } => {
+                format!("`{}` in `{place}` of the policy document can never match. {advice}", echo(value))
+            }
+            Self::EmptyOperator { place } => format!(
+                "`{}` in the policy document is empty, so it restricts nothing. Write a condition such as {{\"ip_equal\":{{\"qcs:ip\":\"10.0.0.0/8\"}}}}, or remove the operator.",
+                echo(place)
+            ),
+            Self::Contradiction { place, key } => format!(
+                "`{place}` in the policy document can never match, because no value of `{key}` satisfies the whole statement. All conditions of a statement must be true at once. Use separate statements for alternatives."
             ),
             Self::OtherAccount { account, resource } => format!(
                 "`{}` belongs to another account, so the policy would have no effect on it. Use `uin/{account}`, or leave the account empty.",
@@ -152,7 +187,7 @@ impl Error {
                 echo(action)
             ),
             Self::Resource { place, resource } => format!(
-                "策略文档 `{place}` 中的 `{}` 不是有效资源。请写作 `*`，或形如 `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234` 的六段式描述，其中地域和账号可留空，`*` 为通配符。",
+                "策略文档 `{place}` 中的 `{}` 不是有效资源。请写作 `*`，或形如 `qcs::cetcd:ap-guangzhou:uin/100000000001:instance/etcd-abcd1234`、`qcs::cam::uin/100000000001:roleName/deployer` 的六段式描述，其中地域和账号可留空，`*` 为通配符。",
                 echo(resource)
             ),
             Self::NotAnId { place, resource } => format!(
@@ -162,6 +197,16 @@ impl Error {
             Self::Misspelt { place, value } => format!(
                 "策略文档 `{place}` 中的 `{}` 永远不会匹配。请检查大小写，并删除空格和不可见字符。",
                 echo(value)
+            ),
+            Self::NeverMatches { place, value, advice: [_, advice] } => {
+                format!("策略文档 `{place}` 中的 `{}` 永远不会匹配。{advice}", echo(value))
+            }
+            Self::EmptyOperator { place } => format!(
+                "策略文档中的 `{}` 为空，起不到任何限制作用。请写成 {{\"ip_equal\":{{\"qcs:ip\":\"10.0.0.0/8\"}}}} 这样的条件，或删除该运算符。",
+                echo(place)
+            ),
+            Self::Contradiction { place, key } => format!(
+                "策略文档中的 `{place}` 永远不会匹配，因为 `{key}` 的任何取值都无法满足整条语句。同一条语句的所有条件必须同时成立；如需表示“或”，请分成多条语句。"
             ),
             Self::OtherAccount { account, resource } => {
                 format!("`{}` 属于其他账号，策略对其无效。请写作 `uin/{account}`，或将账号留空。", echo(resource))

@@ -22,6 +22,7 @@
 mod condition;
 mod error;
 mod evaluate;
+mod inventory;
 mod json;
 mod pattern;
 mod policy;
@@ -32,6 +33,7 @@ mod trust;
 pub use condition::{Facts, Login};
 pub use error::Error;
 pub use evaluate::{Because, Decision, Named, Request, decide, decide_any};
+pub use inventory::{Inventory, KnownInstance};
 pub use policy::{MAX_DOCUMENT_BYTES, Policy};
 pub use presets::{ADMINISTRATOR, Preset, presets};
 pub use resource::Resource;

@@ -13,6 +13,11 @@ impl Pattern {
         &self.0
     }
 
+    /// Returns true if the pattern contains a space or an invisible character.
+    pub(crate) fn has_blank(&self) -> bool {
+        self.0.contains(|character| character == ' ' || cetcd_text::is_invisible(character))
+    }
+
     /// Whether the whole text is matched. Takes at most as many steps as the lengths of both multiplied.
     pub(crate) fn matches(&self, text: &str) -> bool {
         let Some((head, rest)) = self.0.split_once('*') else { return self.0 == text };
@@ -28,10 +33,19 @@ impl Pattern {
 
     /// Returns true if the pattern matches some ID that consists of `prefix` and eight of a-z0-9.
     pub(crate) fn can_match_id(&self, prefix: &str) -> bool {
-        let length = prefix.len() + 8;
+        self.can_match(prefix, 8, |byte| byte.is_ascii_lowercase() || byte.is_ascii_digit())
+    }
+
+    /// Returns true if the pattern matches `uin/` and the twelve digits of some account or user.
+    pub(crate) fn can_match_uin(&self) -> bool {
+        self.can_match("uin/", 12, |byte| byte.is_ascii_digit())
+    }
+
+    fn can_match(&self, prefix: &str, count: usize, is_allowed: impl Fn(u8) -> bool) -> bool {
+        let length = prefix.len() + count;
         let fits = |at: usize, byte: u8| match prefix.as_bytes().get(at) {
             Some(expected) => *expected == byte,
-            None => byte.is_ascii_lowercase() || byte.is_ascii_digit(),
+            None => is_allowed(byte),
         };
         // The possible lengths of the part of the ID that is matched so far, in ascending order.
         let mut matched = vec![0];

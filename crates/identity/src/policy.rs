@@ -1,10 +1,19 @@
 //! A policy document: read whole, or refused.
 
-use crate::condition::{Condition, Facts, Subject};
+use std::sync::LazyLock;
+
+use cetcd_api::{ActionInfo, Product, Target};
+
+use crate::condition::{Conditions, Subject};
 use crate::json::{Json, Object};
 use crate::pattern::Pattern;
-use crate::resource::{Resource, Resources};
-use crate::{Error, Request};
+use crate::resource::{Kind, Resource, Resources, has_no_resource};
+use crate::{Error, Inventory, Request};
+
+/// Every action, with its name as policies write it.
+static ACTIONS: LazyLock<Vec<(String, &ActionInfo)>> = LazyLock::new(|| {
+    cetcd_api::actions().iter().map(|info| (format!("{}:{}", info.product.name(), info.name), *info)).collect()
+});
 
 /// The longest document, in bytes.
 pub const MAX_DOCUMENT_BYTES: usize = 6144;
@@ -30,14 +39,14 @@ pub(crate) struct Statement {
     /// Of `service:action`.
     actions: Vec<Pattern>,
     resources: Vec<(String, Resources)>,
-    conditions: Vec<Condition>,
+    conditions: Conditions,
 }
 
 impl Statement {
     /// Whether it is about the request, whatever the resource.
     pub(crate) fn is_about(&self, request: &Request<'_>) -> bool {
         let name = format!("{}:{}", request.service, request.action);
-        self.actions.iter().any(|action| action.matches(&name)) && self.hold(&request.facts)
+        self.actions.iter().any(|action| action.matches(&name)) && self.conditions.hold(&request.facts, None)
     }
 
     pub(crate) fn names(&self, resource: &Resource) -> bool {
@@ -46,10 +55,6 @@ impl Statement {
 
     pub(crate) fn names_everything(&self) -> bool {
         self.resources.iter().any(|(_, resources)| *resources == Resources::All)
-    }
-
-    fn hold(&self, facts: &Facts<'_>) -> bool {
-        self.conditions.iter().all(|condition| condition.holds(facts, None))
     }
 }
 
@@ -61,33 +66,104 @@ impl Policy {
         Ok(Self { statements: statements(document)?.into_iter().map(read).collect::<Result<_, _>>()? })
     }
 
-    /// Checks what a document says against what there is, before it is stored for `account`: a statement about an
-    /// action that does not exist, or about another account's resources, would silently do nothing. A stored policy is
-    /// not held to it, so that it stays good when an action goes.
-    pub fn check(&self, account: &str) -> Result<(), Error> {
-        for (index, statement) in self.statements.iter().enumerate() {
-            let fits_one = |action: &Pattern| {
-                cetcd_api::actions()
-                    .iter()
-                    .any(|info| action.matches(&format!("{}:{}", info.product.name(), info.name)))
-            };
-            if let Some(action) = statement.actions.iter().find(|action| !fits_one(action)) {
-                let place = format!("statement[{index}].action");
-                return Err(Error::NoSuchAction { place, action: action.as_str().to_owned() });
-            }
-            if let Some((name, _)) = statement.resources.iter().find(|(_, resources)| !resources.may_be_of(account)) {
-                return Err(Error::OtherAccount { account: account.to_owned(), resource: name.clone() });
-            }
-            for (name, resources) in &statement.resources {
-                resources.check(format!("statement[{index}].resource"), name)?;
-            }
-            statement.conditions.iter().try_for_each(|condition| condition.check(index))?;
-        }
-        Ok(())
+    /// Refuses a policy with a part that no request can match, because that part would silently do nothing. A stored
+    /// policy that fails this check still loads and applies as written.
+    pub fn check(&self, inventory: &Inventory) -> Result<(), Error> {
+        let mut statements = self.statements.iter().enumerate();
+        statements.try_for_each(|(index, statement)| statement.check(&format!("statement[{index}]"), inventory))
+    }
+}
+
+/// One entry of a statement's `action`, with the actions that it matches.
+struct Matched<'a> {
+    written: &'a str,
+    actions: Vec<&'static ActionInfo>,
+}
+
+impl Matched<'_> {
+    fn applies_to(&self, kind: Kind) -> bool {
+        self.actions.iter().any(|action| kind.is_target_of(action))
+    }
+
+    fn only_creates(&self) -> bool {
+        self.actions.iter().all(|action| action.target == Target::NewInstance)
+    }
+
+    /// The error for an entry that applies to none of the statement's resources.
+    fn mismatch(&self, place: &str) -> Error {
+        let advice = match Kind::ALL.into_iter().find(|kind| self.applies_to(*kind)).map(Kind::example) {
+            Some(example) => [
+                format!(
+                    "The action applies to none of the statement's resources. It needs a resource such as `{example}`."
+                ),
+                format!("该接口不适用于此语句中的任何资源，它需要形如 `{example}` 的资源。"),
+            ],
+            None => [
+                "The action needs no permission, so a policy cannot deny it. Remove it from the statement.".to_owned(),
+                "该接口无需授权，因此策略无法拒绝它。请将其从语句中删除。".to_owned(),
+            ],
+        };
+        Error::never_matches(&format!("{place}.action"), self.written, advice)
     }
 }
 
 impl Statement {
+    fn check(&self, place: &str, inventory: &Inventory) -> Result<(), Error> {
+        let mut entries = Vec::new();
+        for pattern in &self.actions {
+            let matching = ACTIONS.iter().filter(|(name, _)| pattern.matches(name));
+            let entry = Matched { written: pattern.as_str(), actions: matching.map(|(_, info)| *info).collect() };
+            if entry.actions.is_empty() {
+                return Err(Error::NoSuchAction { place: format!("{place}.action"), action: entry.written.to_owned() });
+            }
+            entries.push(entry);
+        }
+        for (name, resources) in &self.resources {
+            resources.check(&format!("{place}.resource"), name, inventory)?;
+        }
+        self.check_pairs(place, &entries, &inventory.account)?;
+        let includes = |region: &str| self.resources.iter().any(|(_, resources)| resources.includes_region(region));
+        self.conditions.check(&format!("{place}.condition"), inventory, includes)
+    }
+
+    /// Checks that the actions apply to the resources. In a deny, every action and every resource must take effect. An
+    /// allow needs only one such pair, because its other parts grant nothing.
+    fn check_pairs(&self, place: &str, entries: &[Matched<'_>], account: &str) -> Result<(), Error> {
+        let is_allow = self.effect == Effect::Allow;
+        let kinds_of = |resources: &Resources| {
+            let mut kinds = resources.kinds(account);
+            // A caller of CAM or STS would escape a deny for one region by sending no region.
+            if !is_allow && !resources.includes_region("") {
+                kinds.retain(|kind| !matches!(kind, Kind::Account(Product::Cam | Product::Sts)));
+            }
+            kinds
+        };
+        let kinds: Vec<Vec<Kind>> = self.resources.iter().map(|(_, resources)| kinds_of(resources)).collect();
+        let named: Vec<Kind> = Kind::ALL.into_iter().filter(|kind| kinds.iter().any(|of| of.contains(kind))).collect();
+        let (effective, ineffective): (Vec<_>, Vec<_>) = entries.iter().partition(|entry| {
+            named.iter().any(|kind| entry.applies_to(*kind))
+                || (is_allow && entry.actions.iter().any(|action| has_no_resource(action)))
+        });
+        // Nobody can create an instance with a given ID, so listing the creation beside other actions opens no gap.
+        let all_exist = self.resources.iter().all(|(_, resources)| resources.is_single());
+        let is_harmless = |entry: &Matched<'_>| is_allow || (all_exist && entry.only_creates());
+        if let Some(entry) = ineffective.iter().find(|entry| effective.is_empty() || !is_harmless(entry)) {
+            return Err(entry.mismatch(place));
+        }
+        let used: Vec<Kind> =
+            named.into_iter().filter(|kind| effective.iter().any(|entry| entry.applies_to(*kind))).collect();
+        match self.resources.iter().zip(&kinds).find(|(_, of)| !of.iter().any(|kind| used.contains(kind))) {
+            Some(((name, _), _)) if !is_allow => {
+                let advice = [
+                    "None of the statement's actions applies to this resource. Add such an action, or remove the resource.",
+                    "此语句中没有适用于该资源的接口。请添加相应的接口，或删除该资源。",
+                ];
+                Err(Error::never_matches(&format!("{place}.resource"), name, advice))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn read(place: &str, object: Object) -> Result<Self, Error> {
         let [effect, action, resource, condition] =
             members(place, object, ["effect", "action", "resource", "condition"])?;
@@ -108,7 +184,7 @@ impl Statement {
             effect,
             actions: actions.into_iter().map(pattern).collect(),
             resources: resources.collect::<Result<_, _>>()?,
-            conditions: Condition::of(&within("condition"), condition, Subject::Request)?,
+            conditions: Conditions::of(&within("condition"), condition, Subject::Request)?,
         })
     }
 }
@@ -202,8 +278,13 @@ mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
 
+    fn inventory() -> Inventory {
+        let regions = ["ap-guangzhou", "on-premises"].map(str::to_owned).into();
+        Inventory { account: "100000000001".to_owned(), regions, ..Inventory::default() }
+    }
+
     fn refused(document: &str) -> Error {
-        let error = Policy::parse(document).and_then(|policy| policy.check("100000000001")).unwrap_err();
+        let error = Policy::parse(document).and_then(|policy| policy.check(&inventory())).unwrap_err();
         assert_ne!(error.english(), error.chinese());
         error
     }
@@ -217,7 +298,7 @@ mod tests {
         let short = r#"{"version":"2.0","statement":{"effect":"allow","action":"name/cetcd:*","resource":"*"}}"#;
         let long = r#"{"statement":[{"resource":["*"],"action":["cetcd:*"],"effect":"allow"}],"version":"2.0"}"#;
         assert_eq!(Policy::parse(short), Policy::parse(long));
-        assert!(Policy::parse(short).unwrap().check("100000000001").is_ok());
+        assert!(Policy::parse(short).unwrap().check(&inventory()).is_ok());
     }
 
     #[test]
@@ -283,20 +364,13 @@ mod tests {
             "cetcd:::prometheus/prom-abcd1234*",
             "cam:::*",
         ] {
-            assert_eq!(Policy::parse(&deny(resource)).unwrap().check("100000000001"), Ok(()), "{resource}");
+            assert_eq!(Policy::parse(&deny(resource)).unwrap().check(&inventory()), Ok(()), "{resource}");
         }
     }
 
     #[test]
-    fn stray_spaces_and_region_case_are_refused() {
-        let condition = r#""condition":{"string_equal":{"qcs:request_region":"AP-Guangzhou"}}"#;
-        for document in [
-            deny("cetcd:::instance/etcd-abcd1234\u{200b}"),
-            deny("cetcd:AP-Guangzhou::*"),
-            statement(&format!(r#""effect":"deny","action":"*","resource":"*",{condition}"#)),
-        ] {
-            assert!(matches!(refused(&document), Error::Misspelt { .. }), "{document}");
-        }
+    fn invisible_character_in_a_resource_is_refused() {
+        assert!(matches!(refused(&deny("cetcd:::instance/etcd-abcd1234\u{200b}")), Error::Misspelt { .. }));
     }
 
     #[test]

@@ -2,11 +2,24 @@
 
 use std::fmt;
 
-use crate::Error;
-use crate::pattern::Pattern;
+use cetcd_api::{ActionInfo, Product, Target};
 
-/// The kinds of resources that a policy can name, each with the `/` that its IDs follow.
-const KINDS: [&str; 2] = ["instance/", "prometheus/"];
+use crate::pattern::Pattern;
+use crate::{Error, Inventory};
+
+/// The resource types that a policy can name, each with the `/` that its IDs follow.
+const TYPES: [&str; 4] = ["instance/", "prometheus/", ROLE_BY_ID, ROLE_BY_NAME];
+const ROLE_BY_ID: &str = "role/";
+const ROLE_BY_NAME: &str = "roleName/";
+
+/// Actions that describe the server's offers. Any allow admits them, and only a deny on `*` refuses them.
+const WITHOUT_RESOURCE: [&str; 4] =
+    ["DescribeEtcdAvailableVersions", "DescribeEtcdQuota", "DescribeEtcdRegions", "DescribeEtcdSubnets"];
+
+/// Returns true if no resource limits an allow of `action`.
+pub(crate) fn has_no_resource(action: &ActionInfo) -> bool {
+    action.target == Target::Caller || WITHOUT_RESOURCE.contains(&action.name)
+}
 
 /// What an action is done to.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -15,6 +28,8 @@ pub struct Resource {
     region: String,
     account: String,
     path: String,
+    /// Other names of the same resource. A statement applies if it matches any name.
+    aliases: Vec<Resource>,
 }
 
 impl Resource {
@@ -28,20 +43,92 @@ impl Resource {
         Self::cetcd(region, account, format!("prometheus/{id}"))
     }
 
+    /// A role, by its name. Roles have no region.
+    pub fn role_named(account: &str, name: &str) -> Self {
+        Self { service: Product::Cam.name(), ..Self::cetcd("", account, format!("{ROLE_BY_NAME}{name}")) }
+    }
+
+    /// A role, by its ID.
+    pub fn role(account: &str, id: u64) -> Self {
+        Self { service: Product::Cam.name(), ..Self::cetcd("", account, format!("{ROLE_BY_ID}{id}")) }
+    }
+
+    /// Adds another name of the same resource. Messages show only the first name.
+    #[must_use]
+    pub fn also(mut self, alias: Self) -> Self {
+        self.aliases.push(alias);
+        self
+    }
+
     /// Everything that `account` has in a service: what only a pattern for everything fits.
     pub fn everything(service: &'static str, region: &str, account: &str) -> Self {
         Self { service, ..Self::cetcd(region, account, "*".to_owned()) }
     }
 
     fn cetcd(region: &str, account: &str, path: String) -> Self {
-        Self { service: "cetcd", region: region.to_owned(), account: account.to_owned(), path }
+        Self { service: "cetcd", region: region.to_owned(), account: account.to_owned(), path, aliases: Vec::new() }
     }
 }
 
 impl fmt::Display for Resource {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let Self { service, region, account, path } = self;
+        let Self { service, region, account, path, .. } = self;
         write!(formatter, "qcs::{service}:{region}:uin/{account}:{path}")
+    }
+}
+
+/// A kind of resource that requests are authorized on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Kind {
+    Instance,
+    NewInstance,
+    Prometheus,
+    Role,
+    /// A role of another account, which can only be assumed.
+    ForeignRole,
+    Account(Product),
+    /// Matched only by the resource `*`.
+    Everything,
+}
+
+impl Kind {
+    pub(crate) const ALL: [Self; 9] = [
+        Self::Instance,
+        Self::NewInstance,
+        Self::Prometheus,
+        Self::Role,
+        Self::ForeignRole,
+        Self::Account(Product::Cetcd),
+        Self::Account(Product::Cam),
+        Self::Account(Product::Sts),
+        Self::Everything,
+    ];
+
+    /// Returns true if `action` is authorized on this kind of resource.
+    pub(crate) fn is_target_of(self, action: &ActionInfo) -> bool {
+        if WITHOUT_RESOURCE.contains(&action.name) {
+            return self == Self::Everything;
+        }
+        match (self, action.target) {
+            (Self::Instance, Target::Instance(_) | Target::Each)
+            | (Self::NewInstance, Target::NewInstance)
+            | (Self::Prometheus, Target::Prometheus(_) | Target::Each)
+            | (Self::Role, Target::Role(_)) => true,
+            (Self::ForeignRole, Target::Role(_)) => action.product == Product::Sts,
+            (Self::Account(product), Target::Account | Target::Role(_)) => action.product == product,
+            _ => false,
+        }
+    }
+
+    /// A resource of this kind, for messages.
+    pub(crate) const fn example(self) -> &'static str {
+        match self {
+            Self::Instance => "qcs::cetcd:::instance/etcd-abcd1234",
+            Self::NewInstance => "qcs::cetcd:::instance/*",
+            Self::Prometheus => "qcs::cetcd:::prometheus/prom-abcd1234",
+            Self::Role | Self::ForeignRole => "qcs::cam:::roleName/deployer",
+            Self::Account(_) | Self::Everything => "*",
+        }
     }
 }
 
@@ -62,9 +149,9 @@ impl Resources {
         let &["qcs", "", service, region, account, path] = &parts[..] else { return None };
         let (service, any) =
             (Pattern::new(service), |text: &str| Pattern::new(if text.is_empty() { "*" } else { text }));
-        let is_ours = cetcd_api::Product::ALL.iter().any(|product| service.matches(product.name()));
+        let is_ours = Product::ALL.iter().any(|product| service.matches(product.name()));
         let is_account = ["", "*"].contains(&account) || account.starts_with("uin/");
-        let is_path = path == "*" || KINDS.iter().any(|kind| path.starts_with(kind) && path.len() > kind.len());
+        let is_path = path == "*" || TYPES.iter().any(|kind| path.starts_with(kind) && path.len() > kind.len());
         (is_ours && is_account && is_path).then(|| Self::Named {
             service,
             region: any(region),
@@ -77,43 +164,101 @@ impl Resources {
         match self {
             Self::All => true,
             Self::Named { service, region, account, path } => {
-                service.matches(resource.service)
+                let is_match = service.matches(resource.service)
                     && region.matches(&resource.region)
                     && account.matches(&format!("uin/{}", resource.account))
-                    && path.matches(&resource.path)
+                    && path.matches(&resource.path);
+                is_match || resource.aliases.iter().any(|alias| self.fit(alias))
             }
         }
     }
 
-    /// Refuses a resource, written as `name` at `place`, that no request can match.
-    pub(crate) fn check(&self, place: String, name: &str) -> Result<(), Error> {
-        let Self::Named { service, region, path, .. } = self else { return Ok(()) };
-        let has_ids = ["instance/etcd-", "prometheus/prom-"].iter().any(|prefix| path.can_match_id(prefix));
-        if name.contains(|character| character == ' ' || cetcd_text::is_invisible(character))
-            || is_misspelt_region(region, Pattern::matches)
-        {
-            Err(Error::Misspelt { place, value: name.to_owned() })
-        } else if path.as_str() == "*" || (has_ids && service.matches("cetcd")) {
-            Ok(())
-        } else {
-            Err(Error::NotAnId { place, resource: name.to_owned() })
-        }
-    }
-
-    /// Whether a resource of `account` can be meant.
-    pub(crate) fn may_be_of(&self, account: &str) -> bool {
+    /// Returns true if a request for `region` can match.
+    pub(crate) fn includes_region(&self, region: &str) -> bool {
         match self {
             Self::All => true,
-            Self::Named { account: pattern, .. } => pattern.matches(&format!("uin/{account}")),
+            Self::Named { region: pattern, .. } => pattern.matches(region),
         }
     }
-}
 
-/// Returns true if `written` fits a public region only after its case and spaces are corrected. Other unknown regions
-/// are accepted, because the settings may define them.
-pub(crate) fn is_misspelt_region(written: &Pattern, fits: impl Fn(&Pattern, &str) -> bool) -> bool {
-    let is_known = |pattern: &Pattern| cetcd_api::REGIONS.iter().any(|region| fits(pattern, region));
-    !is_known(written) && is_known(&Pattern::new(&cetcd_text::keyword(written.as_str())))
+    /// Returns true if the last part has no wildcard.
+    pub(crate) fn is_single(&self) -> bool {
+        matches!(self, Self::Named { path, .. } if !path.as_str().contains('*'))
+    }
+
+    /// The kinds of resources that can match in a policy of the account `owner`.
+    pub(crate) fn kinds(&self, owner: &str) -> Vec<Kind> {
+        let Self::Named { service, region, account, path } = self else { return Kind::ALL.into() };
+        let is_own = account.matches(&format!("uin/{owner}"));
+        let is_in = |product: Product| is_own && service.matches(product.name());
+        let is_numeric = |id: &str| id.bytes().all(|byte| byte.is_ascii_digit() || byte == b'*');
+        let is_role_path = path.as_str() == "*"
+            || path.as_str().starts_with(ROLE_BY_NAME)
+            || path.as_str().strip_prefix(ROLE_BY_ID).is_some_and(is_numeric);
+        let is_role = is_role_path && service.matches(Product::Cam.name()) && region.matches("");
+        let can_match = |kind: &Kind| match *kind {
+            Kind::Instance => is_in(Product::Cetcd) && path.can_match_id("instance/etcd-"),
+            Kind::NewInstance => is_in(Product::Cetcd) && path.matches("instance/*"),
+            Kind::Prometheus => is_in(Product::Cetcd) && path.can_match_id("prometheus/prom-"),
+            Kind::Role => is_role && is_own,
+            Kind::ForeignRole => is_role && account.can_match_uin(),
+            Kind::Account(product) => is_in(product) && path.as_str() == "*",
+            Kind::Everything => false,
+        };
+        Kind::ALL.into_iter().filter(can_match).collect()
+    }
+
+    /// Refuses a resource, written as `name` at `place`, that no request can match.
+    pub(crate) fn check(&self, place: &str, name: &str, inventory: &Inventory) -> Result<(), Error> {
+        let Self::Named { region, account, path, .. } = self else { return Ok(()) };
+        if Pattern::new(name).has_blank() {
+            return Err(Error::Misspelt { place: place.to_owned(), value: name.to_owned() });
+        }
+        if !inventory.request_regions().any(|served| region.matches(served)) {
+            return Err(Error::never_matches(place, name, inventory.region_advice()));
+        }
+        if !self.kinds(&inventory.account).is_empty() {
+            return self.check_instances(place, name, inventory);
+        }
+        if [ROLE_BY_ID, ROLE_BY_NAME].iter().any(|prefix| path.as_str().starts_with(prefix)) {
+            let advice = [
+                "Write a role as `qcs::cam::uin/ACCOUNT:roleName/NAME` or `qcs::cam::uin/ACCOUNT:role/ID`, without a region.",
+                "角色应写作 `qcs::cam::uin/ACCOUNT:roleName/NAME` 或 `qcs::cam::uin/ACCOUNT:role/ID`，且不带地域。",
+            ];
+            Err(Error::never_matches(place, name, advice))
+        } else if account.matches(&format!("uin/{}", inventory.account)) {
+            Err(Error::NotAnId { place: place.to_owned(), resource: name.to_owned() })
+        } else {
+            Err(Error::OtherAccount { account: inventory.account.clone(), resource: name.to_owned() })
+        }
+    }
+
+    /// Refuses an instance in the wrong region, and a name that looks like an ID, such as `etcd-postgres`.
+    fn check_instances(&self, place: &str, name: &str, inventory: &Inventory) -> Result<(), Error> {
+        let Self::Named { region, path, .. } = self else { return Ok(()) };
+        let Some(id) = path.as_str().strip_prefix("instance/").map(Pattern::new) else { return Ok(()) };
+        let advice = match inventory.instances.iter().find(|instance| id.matches(&instance.id)) {
+            Some(instance) if self.is_single() && !region.matches(&instance.region) => {
+                let region = &instance.region;
+                [
+                    format!("That instance is in `{region}`. Use that region, or leave the region empty."),
+                    format!("该实例位于 `{region}`。请使用该地域，或将地域留空。"),
+                ]
+            }
+            Some(_) => return Ok(()),
+            None => {
+                let Some(instance) = inventory.instances.iter().find(|instance| id.matches(&instance.name)) else {
+                    return Ok(());
+                };
+                let (name, id) = (&instance.name, &instance.id);
+                [
+                    format!("A resource names an instance by its ID, not by its name. The ID of `{name}` is `{id}`."),
+                    format!("资源须用实例 ID 而非名称指定。`{name}` 的实例 ID 是 `{id}`。"),
+                ]
+            }
+        };
+        Err(Error::never_matches(place, name, advice))
+    }
 }
 
 #[cfg(test)]
@@ -145,6 +290,15 @@ mod tests {
         let new = Resource::instance("ap-guangzhou", "100000000001", "*");
         assert!(Resources::parse("qcs::cetcd:::instance/*").unwrap().fit(&new));
         assert!(!Resources::parse("qcs::cetcd:::instance/etcd-abcd1234").unwrap().fit(&new));
+    }
+
+    #[test]
+    fn role_matches_by_any_of_its_names() {
+        let role = Resource::role_named("100000000001", "deployer").also(Resource::role("100000000001", 42));
+        assert_eq!(role.to_string(), "qcs::cam::uin/100000000001:roleName/deployer");
+        let fits = |pattern: &str| Resources::parse(pattern).unwrap().fit(&role);
+        assert!(fits(&role.to_string()) && fits("qcs::cam:::role/42") && fits("qcs::cam:::roleName/dep*"));
+        assert!(!fits("qcs::cam:::role/43") && !fits("qcs::cam::uin/100000000002:roleName/deployer"));
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Who may take on a role: the policy that a role itself has, which names principals in place of resources.
 
-use crate::Error;
-use crate::condition::{Condition, Facts, Login, Subject};
+use crate::condition::{Conditions, Facts, Login, Subject};
 use crate::json::{Json, Object};
+use crate::pattern::Pattern;
 use crate::policy::{Effect, effect, members, required, statements, texts};
+use crate::{Error, Inventory};
 
 /// The actions that such a policy can be about: taking on the role as a user, and by a login elsewhere.
 const ACTION: &str = "sts:AssumeRole";
@@ -31,7 +32,7 @@ pub struct Trust {
 struct Statement {
     effect: Effect,
     principals: Vec<Principal>,
-    conditions: Vec<Condition>,
+    conditions: Conditions,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -49,20 +50,13 @@ impl Trust {
         Ok(Self { statements: statements(document)?.into_iter().map(read).collect::<Result<_, _>>()? })
     }
 
-    /// Refuses values that can never match. Only a document that is being written is checked, so stored ones still load.
-    pub fn check(&self) -> Result<(), Error> {
+    /// Refuses values that can never match. A stored trust policy that fails this check still applies as written.
+    pub fn check(&self, inventory: &Inventory) -> Result<(), Error> {
         for (index, statement) in self.statements.iter().enumerate() {
             for principal in &statement.principals {
-                if let Principal::Provider(name) = principal
-                    && cetcd_text::trim(name) != name
-                {
-                    return Err(Error::Misspelt {
-                        place: format!("statement[{index}].principal"),
-                        value: name.clone(),
-                    });
-                }
+                principal.check(&format!("statement[{index}].principal"), statement.effect, inventory)?;
             }
-            statement.conditions.iter().try_for_each(|condition| condition.check(index))?;
+            statement.conditions.check(&format!("statement[{index}].condition"), inventory, |_| true)?;
         }
         Ok(())
     }
@@ -86,8 +80,7 @@ impl Trust {
 
     fn decide(&self, is_meant: impl Fn(&Principal) -> bool, facts: &Facts<'_>, login: Option<&Login<'_>>) -> bool {
         let holds = |statement: &&Statement| {
-            let all_hold = statement.conditions.iter().all(|condition| condition.holds(facts, login));
-            all_hold && statement.principals.iter().any(&is_meant)
+            statement.conditions.hold(facts, login) && statement.principals.iter().any(&is_meant)
         };
         let mut decided = self.statements.iter().filter(holds).peekable();
         decided.peek().is_some() && decided.all(|statement| statement.effect == Effect::Allow)
@@ -142,9 +135,9 @@ impl Statement {
             None => return Err(Error::Missing { place: within("principal"), wanted }),
         };
         let about = if is_login { Subject::Login } else { Subject::Request };
-        let conditions = Condition::of(&within("condition"), condition, about)?;
+        let conditions = Conditions::of(&within("condition"), condition, about)?;
         // Anybody can have a token of a public provider.
-        if is_login && effect == Effect::Allow && !conditions.iter().any(Condition::names_subject) {
+        if is_login && effect == Effect::Allow && !conditions.name_subject() {
             let wanted = [
                 r#"a condition that limits which of the provider's identities are trusted, like {"string_equal":{"oidc:sub":"repo:me/app:ref:refs/heads/main"}}"#,
                 r#"限定信任该提供商哪些身份的条件，如 {"string_equal":{"oidc:sub":"repo:me/app:ref:refs/heads/main"}}"#,
@@ -156,6 +149,35 @@ impl Statement {
 }
 
 impl Principal {
+    /// Checks only the form of another account's numbers, so that an error does not reveal which of them exist.
+    fn check(&self, place: &str, effect: Effect, inventory: &Inventory) -> Result<(), Error> {
+        let (account, user) = match self {
+            Self::Provider(name) if inventory.providers.contains_key(name) => return Ok(()),
+            Self::Provider(name) => {
+                let advice = [
+                    "Use the name of an identity provider in the server setting `identity.providers`.",
+                    "请使用服务配置 `identity.providers` 中的身份提供商名称。",
+                ];
+                return Err(Error::never_matches(place, name, advice));
+            }
+            Self::User { account, user } => (account, user.as_ref().unwrap_or(account)),
+        };
+        let is_malformed = |number: &&String| !Pattern::new(&format!("uin/{number}")).can_match_uin();
+        if let Some(number) = [account, user].into_iter().find(is_malformed) {
+            let advice = ["The ID of an account or a user has 12 digits.", "账号或用户的 ID 为 12 位数字。"];
+            return Err(Error::never_matches(place, number, advice));
+        }
+        if effect == Effect::Deny && *account == inventory.account && user != account && !inventory.users.contains(user)
+        {
+            let advice = [
+                "The account has no user with this ID. List the users with `cetcd access user list`.",
+                "该账号下没有此 ID 的用户。可通过 `cetcd access user list` 查看全部用户。",
+            ];
+            return Err(Error::never_matches(place, user, advice));
+        }
+        Ok(())
+    }
+
     fn provider(name: &str) -> Option<Self> {
         let (account, provider) = name.strip_prefix("qcs::cam::uin/")?.split_once(":oidc-provider/")?;
         let good = !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit()) && !provider.is_empty();
@@ -192,7 +214,9 @@ mod tests {
         let check = |provider: &str| {
             let principal = format!(r#"{{"federated":"qcs::cam::uin/1:oidc-provider/{provider}"}}"#);
             let statement = format!(r#"{{"effect":"deny","action":"{LOGIN_ACTION}","principal":{principal}}}"#);
-            Trust::parse(&format!(r#"{{"version":"2.0","statement":{statement}}}"#)).unwrap().check()
+            let providers = [("github".to_owned(), "https://github.example".to_owned())].into();
+            let inventory = Inventory { providers, ..Inventory::default() };
+            Trust::parse(&format!(r#"{{"version":"2.0","statement":{statement}}}"#)).unwrap().check(&inventory)
         };
         assert_eq!(check("github"), Ok(()));
         assert!(check("github\u{a0}").unwrap_err().to_string().contains("`github<U+00A0>`"));

@@ -4,7 +4,9 @@
 use std::sync::Arc;
 
 use cetcd_api::{Class, Product};
-use cetcd_identity::{Because, Decision, Facts, Named, Policy, Request, Resource, decide, decide_any, presets};
+use cetcd_identity::{
+    Because, Decision, Facts, Inventory, Named, Policy, Request, Resource, decide, decide_any, presets,
+};
 use proptest::prelude::*;
 use serde_json::{Value, json};
 
@@ -27,7 +29,7 @@ fn named(name: &str, statements: &Value) -> Arc<Named> {
 fn preset(name: &str) -> Arc<Named> {
     let preset = presets().into_iter().find(|preset| preset.name == name).unwrap();
     let policy = Policy::parse(&preset.document).unwrap();
-    policy.check(ACCOUNT).unwrap();
+    policy.check(&Inventory { account: ACCOUNT.to_owned(), ..Inventory::default() }).unwrap();
     Arc::new(Named::new(name, Some(policy)))
 }
 

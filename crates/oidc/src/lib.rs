@@ -115,6 +115,11 @@ impl Providers {
         Self { issuers, audience, clients: BTreeMap::new(), ask, keys: Mutex::default(), doors: Mutex::default() }
     }
 
+    /// The issuer URL of each provider, by the provider's name.
+    pub const fn issuers(&self) -> &BTreeMap<String, String> {
+        &self.issuers
+    }
+
     /// What a token of `provider` says, where it is good at `now`. Blocks while its keys are fetched.
     ///
     /// # Errors

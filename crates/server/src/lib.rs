@@ -14,6 +14,7 @@ mod launcher;
 pub mod log;
 mod metering;
 mod metrics;
+pub mod policies;
 pub mod serve;
 pub mod settings;
 pub mod state;

@@ -118,6 +118,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let is_checked = copies.check_at_start().await?;
     let (base, follow_view) = open(settings, dir.path.clone(), &state).await?;
     let accounts = root::open_accounts(&base, &stop).await?;
+    crate::policies::log_problems(&base.settings, base.store.as_ref()).await;
     if let Backend::Embedded(state) = &mut state.backend {
         state.first_start_is_done()?;
     }
@@ -407,6 +408,7 @@ fn service(
         writer: Arc::clone(&base.admin) as _,
         logs,
         storage,
+        buckets: settings.backup.buckets()?,
         key_access: settings.console.keys,
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),
@@ -417,6 +419,7 @@ fn service(
         limits: Limits {
             instances_per_region: settings.limits.instances_per_region,
             public_ports: settings.internet.range()?.map_or(0, |range| usize::from(range.last - range.first) + 1),
+            public_ports_per_account: settings.limits.public_ports_per_account,
         },
         routes: options::host_routes(settings)?,
         charging: settings.charging.charges()?,

@@ -201,6 +201,7 @@ fn check(settings: &Settings) -> Result<()> {
         bail!("`limits.connections_per_instance` must be at least 1 (got 0)");
     }
     settings.identity.logins()?;
+    settings.backup.buckets()?;
     settings.charging.charges()?;
     settings.console.path()?;
     settings.maintenance.window()?;

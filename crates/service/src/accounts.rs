@@ -12,6 +12,7 @@ pub mod keys;
 pub mod last_used;
 pub mod policies;
 mod record;
+pub mod review;
 pub mod roles;
 pub mod session;
 pub mod sources;
@@ -206,6 +207,11 @@ impl Accounts {
         let groups = profile.groups.iter().filter_map(|id| known.groups.get(&record::group_key(account, *id)));
         let attached = groups.flat_map(|group| &group.policies).chain(&profile.policies);
         Rights::Policies(known.policies(account, attached))
+    }
+
+    /// The number of accounts, including disabled ones.
+    pub(crate) fn count(&self) -> usize {
+        self.known.read().unwrap_or_else(PoisonError::into_inner).accounts.len()
     }
 
     /// Reads all accounts and goes on following changes until `stop`; the task that follows ends by itself when the

@@ -15,6 +15,7 @@ use serde::Serialize;
 use serde_json::Value;
 
 use crate::Context;
+use crate::accounts::roles::{RoleInfo, Which};
 use crate::accounts::{Credentials, KeyPair, Refusal, Rights, Session};
 
 /// What the caller of one action may do.
@@ -121,6 +122,23 @@ impl Context {
         Resource::prometheus(&self.region, &self.account, id)
     }
 
+    /// A role of `account` as policies name it. A policy for everything in the action's service applies to it too.
+    pub(crate) fn role(&self, account: &str, which: &Which, found: Option<&RoleInfo>) -> Resource {
+        let role = which.resource(account, found);
+        match &self.access.0 {
+            Some(limited) => {
+                role.also(Resource::everything(limited.action.product.name(), &self.region, &self.account))
+            }
+            None => role,
+        }
+    }
+
+    /// The decision about the request's action on `resource`.
+    pub(crate) fn decision_on(&self, resource: &Resource) -> Decision {
+        let Some(limited) = &self.access.0 else { return Decision::Allowed(Because::Root) };
+        limited.weigh(|policies| decide(policies, &self.asked(limited.action), resource))
+    }
+
     /// Whether the caller may do on `resource` what the request asks for.
     pub fn may(&self, resource: &Resource) -> bool {
         self.require(resource).is_ok()
@@ -154,7 +172,13 @@ impl Context {
             (Target::Each, Some(id)) if PrometheusId::parse(id).is_some() => self.prometheus(id),
             (Target::Instance(_) | Target::Each, id) => self.instance(id.unwrap_or_default()),
             (Target::NewInstance, _) => self.instance("*"),
-            (Target::Account, _) => Resource::everything(action.product.name(), &self.region, &self.account),
+            (Target::Role(_), Some(role)) => {
+                let (account, which) = Which::from_arn_or_name(role, &self.account);
+                self.role(account, &which, None)
+            }
+            (Target::Account | Target::Role(_), _) => {
+                Resource::everything(action.product.name(), &self.region, &self.account)
+            }
         };
         let decision = limited.weigh(|policies| decide(policies, &asked, &resource));
         (Some(resource), decision)
@@ -164,9 +188,20 @@ impl Context {
     fn decision_about(&self, parameters: &Value) -> (Option<Resource>, Decision) {
         let named = match self.access.0.as_ref().map(|limited| limited.action.target) {
             Some(Target::Instance(parameter) | Target::Prometheus(parameter)) => parameters[parameter].as_str(),
+            Some(Target::Role(parameter)) => return self.decision_about_role(parameters[parameter].as_str()),
             _ => None,
         };
         self.decision(named)
+    }
+
+    /// Admits a request that a policy may allow under the role's other name. The handler makes the final decision.
+    fn decision_about_role(&self, named: Option<&str>) -> (Option<Resource>, Decision) {
+        match (self.decision(named), &self.access.0) {
+            ((resource, Decision::Denied(Because::Nothing)), Some(limited)) => {
+                (resource, limited.weigh(|policies| decide_any(policies, &self.asked(limited.action))))
+            }
+            (decided, _) => decided,
+        }
     }
 
     /// What allowed a request with these parameters; `None` for the root user, whom nothing limits, and for a refusal.

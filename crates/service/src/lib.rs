@@ -39,6 +39,7 @@ pub use dispatch::{Dispatch, Handler, Outcome};
 pub use dry_run::RequestStore;
 pub use error::Error;
 pub use handlers::{
+    backups::buckets::AllowedBuckets,
     backups::storage::{BackupStorage, Transferred, Unlisted},
     billing::usage::{Charging, Prices},
     data::keys::KeyAccess,

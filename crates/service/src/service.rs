@@ -10,8 +10,8 @@ use cetcd_monitor::Monitor;
 use cetcd_store::{seal::Sealer, view::View};
 
 use crate::{
-    Accounts, AuditOptions, BackupStorage, Charging, HostRoutes, KeyAccess, MemberLogs, PrometheusCatalogue, Queues,
-    RequestStore, Tickets, Timer,
+    Accounts, AllowedBuckets, AuditOptions, BackupStorage, Charging, HostRoutes, KeyAccess, MemberLogs,
+    PrometheusCatalogue, Queues, RequestStore, Tickets, Timer,
 };
 
 /// What an account may have.
@@ -21,11 +21,14 @@ pub struct Limits {
     pub instances_per_region: usize,
     /// Instances of all accounts that can be open to the public at a time: how many public ports there are.
     pub public_ports: usize,
+    /// The public ports that one account may use, or 0 for no limit. `None` means half of the ports if the server has
+    /// several accounts.
+    pub public_ports_per_account: Option<usize>,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { instances_per_region: 5, public_ports: 0 }
+        Self { instances_per_region: 5, public_ports: 0, public_ports_per_account: None }
     }
 }
 
@@ -61,6 +64,8 @@ pub struct Service {
     pub logs: Arc<dyn MemberLogs>,
     /// Where backups are.
     pub storage: Arc<dyn BackupStorage>,
+    /// The buckets that accounts may store backups in.
+    pub buckets: AllowedBuckets,
     /// What may be done with keys of instances through the API.
     pub key_access: KeyAccess,
     /// Where the audit log is, which is also read from; `None` where none is written.

@@ -30,7 +30,7 @@ chapter('a user is made with a key pair, gets a policy by its group, and the tes
 
   await page.getByRole('tab', { name: 'Test permissions' }).click();
   const said = page.getByRole('status');
-  await page.getByLabel('Instance ID').fill(id);
+  await page.getByLabel('Instance or role').fill(id);
   await page.getByLabel('Action').selectOption('ResizeEtcdInstance');
   await page.getByRole('button', { name: 'Test', exact: true }).click();
   assert.match(await said.innerText(), /^Allowed: .*QcloudCetcdOperatorAccess/);

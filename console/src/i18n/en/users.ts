@@ -49,6 +49,10 @@ export const users = {
   'policy.kind': 'Type',
   'policy.used': 'Attachments',
   'policy.lost': 'The policy immediately stops applying to all users, groups and roles that it is attached to.',
+  'policy.invalid':
+    'These stored policies are invalid and may not do what their authors intended. Correct them and save them again.',
+  'policy.invalidPolicy': 'Policy {name}:',
+  'policy.invalidRole': 'Trust policy of the role {name}:',
   'roles.none': 'No roles yet',
   'roles.noneHint':
     'A role grants temporary permissions, including to users of other accounts. To create one, run cetcd access role write.',
@@ -59,7 +63,7 @@ export const users = {
     'Check whether a request would be allowed, and which policy statement decides. The request is not executed.',
   'test.user': 'User',
   'test.action': 'Action',
-  'test.instance': 'Instance ID',
+  'test.instance': 'Instance or role',
   'test.from': 'Source IP address',
   'test.run': 'Test',
   'test.allowed': 'Allowed',

@@ -5,6 +5,7 @@ import { Tabs } from '../../ui/Tabs'
 import { Groups } from './Groups'
 import { KeyPairs } from './KeyPairs'
 import { Policies } from './Policies'
+import { Problems } from './Problems'
 import { Roles } from './Roles'
 import { Tester } from './Tester'
 import { Users } from './Users'
@@ -25,6 +26,7 @@ export function UsersPage() {
         <h1>{t('users.title')}</h1>
         <span className="quiet">{t('users.hint')}</span>
       </div>
+      <Problems />
       <Tabs label={t('users.title')} tabs={tabs} />
     </>
   )

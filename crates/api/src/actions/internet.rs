@@ -8,8 +8,8 @@ action! {
         access: Write on Instance("InstanceId"),
         extension: true,
         errors: [
-            InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceInsufficient,
-            ResourceNotFound, UnsupportedOperation,
+            InternalErrorUnexpectedInternal, InvalidParameterValue, LimitExceeded, OperationDenied,
+            ResourceInsufficient, ResourceNotFound, UnsupportedOperation,
         ],
         request: EnableEtcdInternetRequest {
             /// ID of the instance.

@@ -1,9 +1,10 @@
 //! CAM: policies, which users they are attached to, and what follows from them.
 
-use crate::structures::{AttachEntityOfPolicy, AttachPolicyInfo, StrategyInfo};
+use crate::structures::{AttachEntityOfPolicy, AttachPolicyInfo, PolicyProblem, StrategyInfo};
 
 action! {
-    /// Creates an access policy. A document with unknown elements is rejected, and the error explains what to change.
+    /// Creates an access policy. A document with an unknown element, or with a part that can never match, is rejected.
+    /// The error explains what to change.
     changes CreatePolicy in "policy" {
         product: Cam,
         access: Write on Account,
@@ -213,6 +214,24 @@ action! {
 }
 
 action! {
+    /// Lists the account's stored policies and trust policies that would be rejected if they were saved again, for
+    /// example because a deny can never match. They still apply as written.
+    reads ListPolicyProblems in "policy" {
+        product: Cam,
+        access: Read on Account,
+        extension: true,
+        errors: [],
+        request: ListPolicyProblemsRequest {}
+        response: ListPolicyProblemsResponse {
+            /// The first problem of each invalid document.
+            "Problems" problems: Vec<PolicyProblem>;
+        }
+        example_request: "{}",
+        example_response: r#"{"Response":{"Problems":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
     /// Checks whether a sub-user is allowed to call an action, and returns the policy statement that decides it. The
     /// action is not run.
     reads TestUserAccess in "policy" {
@@ -225,9 +244,10 @@ action! {
             "TargetUin" target_uin: u64 => example("100000000011");
             /// The action, such as DeleteEtcdInstance.
             "ActionName" action_name: String => length(1, 64), example("DeleteEtcdInstance");
-            /// ID of the etcd instance or Prometheus instance. Default: all resources.
-            "ResourceId" resource_id: Option<String> => length(0, 64), example("etcd-abcd1234");
-            /// Region of the resource. Default: the region of this request.
+            /// Name or ID of the etcd instance, ID of the Prometheus instance, or name or ARN of the role. Default: all
+            /// resources.
+            "ResourceId" resource_id: Option<String> => length(0, 256), example("etcd-abcd1234");
+            /// Region to test in. Default: the region of the instance, or else the region of this request.
             "ResourceRegion" resource_region: Option<String> => length(0, 64), example("ap-guangzhou");
             /// Source IP address to test with. Default: the source address of this request.
             "SourceIp" source_ip: Option<String> => length(0, 64), example("192.0.2.7");

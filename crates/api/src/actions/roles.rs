@@ -6,7 +6,7 @@ action! {
     /// Creates a role. The role has no permissions until a policy is attached to it.
     changes CreateRole in "role" {
         product: Cam,
-        access: Write on Account,
+        access: Write on Role("RoleName"),
         errors: [InvalidParameterValue, LimitExceeded, ResourceInUse],
         request: CreateRoleRequest {
             /// Name of the role, 1 to 128 characters. Must be unique in the account.
@@ -16,8 +16,10 @@ action! {
             "PolicyDocument" policy_document: String => length(1, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");
             /// Description of the role, at most 300 characters.
             "Description" description: Option<String> => length(0, 300), example("");
-            /// Maximum duration of a role session in seconds, up to 43200. Default: 7200.
-            "SessionDuration" session_duration: Option<u64> => range(1, 43_200), example("7200");
+            /// Maximum duration of a role session in seconds, up to 43200. If omitted or 0, the maximum is 7200.
+            "SessionDuration" session_duration: Option<u64> => range(0, 43_200), example("7200");
+            /// Must be 0. Console sign-in with a role is configured in the server setting `identity.sign_in`.
+            "ConsoleLogin" console_login: Option<u64> => one_of(&[0]), example("0");
         }
         response: CreateRoleResponse {
             /// ID of the role.
@@ -32,7 +34,7 @@ action! {
     /// Deletes a role. Temporary credentials issued for the role lose all permissions.
     changes DeleteRole in "role" {
         product: Cam,
-        access: Destroy on Account,
+        access: Destroy on Role("RoleName"),
         errors: [ResourceNotFound],
         request: DeleteRoleRequest {
             /// ID of the role. Specify either RoleId or RoleName.
@@ -50,7 +52,7 @@ action! {
     /// Returns a role with its trust policy.
     reads GetRole in "role" {
         product: Cam,
-        access: Read on Account,
+        access: Read on Role("RoleName"),
         errors: [ResourceNotFound],
         request: GetRoleRequest {
             /// ID of the role. Specify either RoleId or RoleName.
@@ -94,7 +96,7 @@ action! {
     /// Changes who may assume a role. Temporary credentials that were already issued stay valid until they expire.
     changes UpdateAssumeRolePolicy in "role" {
         product: Cam,
-        access: Write on Account,
+        access: Write on Role("RoleName"),
         errors: [InvalidParameterValue, ResourceInUse, ResourceNotFound],
         request: UpdateAssumeRolePolicyRequest {
             /// The trust policy, which specifies who may assume the role. It is a JSON policy for `name/sts:AssumeRole`
@@ -115,7 +117,7 @@ action! {
     /// Attaches a policy to a role. The policy applies from the next request.
     changes AttachRolePolicy in "role" {
         product: Cam,
-        access: Write on Account,
+        access: Write on Role("AttachRoleName"),
         errors: [LimitExceeded, ResourceInUse, ResourceNotFound],
         request: AttachRolePolicyRequest {
             /// ID of the policy. Specify either PolicyId or PolicyName.
@@ -137,7 +139,7 @@ action! {
     /// Detaches a policy from a role. The change applies from the next request.
     changes DetachRolePolicy in "role" {
         product: Cam,
-        access: Write on Account,
+        access: Write on Role("DetachRoleName"),
         errors: [ResourceInUse, ResourceNotFound],
         request: DetachRolePolicyRequest {
             /// ID of the policy. Specify either PolicyId or PolicyName.
@@ -159,7 +161,7 @@ action! {
     /// Lists the policies attached to a role.
     reads ListAttachedRolePolicies in "role" {
         product: Cam,
-        access: Read on Account,
+        access: Read on Role("RoleName"),
         errors: [ResourceNotFound],
         request: ListAttachedRolePoliciesRequest {
             /// Page number, starting at 1.
@@ -170,6 +172,10 @@ action! {
             "RoleId" role_id: Option<String> => length(0, 20), example("4611686018427397919");
             /// Name of the role.
             "RoleName" role_name: Option<String> => length(0, 128), example("deployer");
+            /// Which policies to list: User (custom policies only) or QCS (preset policies only). Default: all.
+            "PolicyType" policy_type: Option<String> => values(&["User", "QCS"]), example("User");
+            /// Returns only policies whose name contains this text.
+            "Keyword" keyword: Option<String> => length(0, 128), example("instance");
         }
         response: ListAttachedRolePoliciesResponse {
             /// The policies on this page.
@@ -187,13 +193,13 @@ action! {
     /// needs a policy that allows `sts:AssumeRole`. The role can belong to another account.
     changes AssumeRole in "identity" {
         product: Sts,
-        access: Secret on Account,
+        access: Secret on Role("RoleArn"),
         errors: [InvalidParameterValue, OperationDenied, ResourceNotFound],
         request: AssumeRoleRequest {
             /// ARN of the role, containing either its ID or its name.
             "RoleArn" role_arn: String => length(1, 256), example("qcs::cam::uin/100000000001:roleName/deployer");
-            /// Session name to record in the audit log, 1 to 64 characters.
-            "RoleSessionName" role_session_name: String => length(1, 64), example("build");
+            /// Session name to record in the audit log, 1 to 128 characters.
+            "RoleSessionName" role_session_name: String => length(1, 128), example("build");
             /// Lifetime of the credentials in seconds. Default: the maximum that the role allows.
             "DurationSeconds" duration_seconds: Option<u64> => range(1, 43_200), example("1800");
             /// A policy document that limits the permissions of the credentials, at most 2048 bytes. It may be
@@ -228,8 +234,8 @@ action! {
             "WebIdentityToken" web_identity_token: String => length(1, 16_384), sensitive(), example("eyJhbGciOiJSUzI1NiJ9.e30.c2ln");
             /// ARN of the role, containing either its ID or its name.
             "RoleArn" role_arn: String => length(1, 256), example("qcs::cam::uin/100000000001:roleName/deployer");
-            /// Session name to record in the audit log, 1 to 64 characters.
-            "RoleSessionName" role_session_name: String => length(1, 64), example("build");
+            /// Session name to record in the audit log, 1 to 128 characters.
+            "RoleSessionName" role_session_name: String => length(1, 128), example("build");
             /// Lifetime of the credentials in seconds. Default: the maximum that the role allows.
             "DurationSeconds" duration_seconds: Option<i64> => range(1, 43_200), example("1800");
         }

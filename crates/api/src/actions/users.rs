@@ -15,6 +15,8 @@ action! {
             "Remark" remark: Option<String> => length(0, 256), example("deploys");
             /// Must be 0. The console does not support password sign-in and uses key pairs instead.
             "ConsoleLogin" console_login: Option<u64> => one_of(&[0]), example("0");
+            /// Must be 0, because users have no password.
+            "NeedResetPassword" need_reset_password: Option<u64> => one_of(&[0]), example("0");
             /// Set to 1 to also create a key pair for the user.
             "UseApi" use_api: Option<u64> => one_of(&[0, 1]), example("1");
         }
@@ -93,6 +95,8 @@ action! {
             "Remark" remark: Option<String> => length(0, 256), example("deploys");
             /// Must be 0. The console does not support password sign-in and uses key pairs instead.
             "ConsoleLogin" console_login: Option<u64> => one_of(&[0]), example("0");
+            /// Must be 0, because users have no password.
+            "NeedResetPassword" need_reset_password: Option<u64> => one_of(&[0]), example("0");
         }
         response: UpdateUserResponse {}
         example_request: r#"{"Name":"ci","Remark":"deploys"}"#,
@@ -248,8 +252,8 @@ action! {
         access: Secret on Caller,
         errors: [InvalidParameterValue, OperationDenied],
         request: GetFederationTokenRequest {
-            /// Session name to record in the audit log, 1 to 64 characters.
-            "Name" name: String => length(1, 64), example("build");
+            /// Session name to record in the audit log, 1 to 128 characters.
+            "Name" name: String => length(1, 128), example("build");
             /// A policy document that limits the permissions of the credentials, at most 2048 bytes. It may be
             /// URL-encoded.
             "Policy" policy: String => length(1, 6144), multiline(), example("{\"version\":\"2.0\",\"statement\":[]}");

@@ -91,6 +91,18 @@ structure! {
 }
 
 structure! {
+    /// A problem in a stored policy or trust policy. This structure is a cetcd extension.
+    out PolicyProblem {
+        /// Policy for an access policy, Role for the trust policy of a role.
+        "Kind" kind: String => example("Policy");
+        /// Name of the policy or role.
+        "Name" name: String => example("one-instance");
+        /// The problem and its correction, in the language of the request.
+        "Message" message: String => example("`statement[0].condition.ip_equals` in the policy document is empty.");
+    }
+}
+
+structure! {
     /// A policy attached to a user or group.
     out AttachPolicyInfo {
         /// ID of the policy.

@@ -23,7 +23,8 @@ pub use health::{
 };
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
-    GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, RoleInfo, SecretIdLastUsed, StrategyInfo, SubAccountInfo,
+    GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RoleInfo, SecretIdLastUsed, StrategyInfo,
+    SubAccountInfo,
 };
 pub use inspect::{EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};

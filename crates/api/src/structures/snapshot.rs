@@ -11,7 +11,8 @@ structure! {
         "User" user: Option<String> => length(0, 64), example("user");
         /// Password of that user.
         "Password" password: Option<String> => length(0, 128), sensitive(), example("password");
-        /// Name of the bucket to store the backups in.
+        /// Name of the bucket to store the backups in. The server setting `backup.allowed_buckets` must allow it for the
+        /// account.
         "CosBucketName" cos_bucket_name: Option<String> => length(0, 128),
             example("tencentcloud-tke-etcd-backups-ap-guangzhou-1234567");
     }

@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Result, bail};
 use cetcd_api::actions::{
     AttachUserPolicyRequest, CreatePolicyRequest, DeletePolicyRequest, DetachUserPolicyRequest, GetPolicyRequest,
-    ListPoliciesRequest, UpdatePolicyRequest,
+    ListPoliciesRequest, ListPolicyProblemsRequest, UpdatePolicyRequest,
 };
 use cetcd_core::shell::quote;
 use cetcd_text::limits;
@@ -13,8 +13,8 @@ use clap::Subcommand;
 
 use super::uin;
 use crate::{
-    client::Client,
-    output::{Format, cells, inform, print_all, print_data, say},
+    client::{Client, unless_refused},
+    output::{Format, cells, inform, one_line, print_all, print_data, say},
 };
 
 /// Policies.
@@ -34,6 +34,8 @@ pub enum Policies {
         /// Name of the policy
         name: String,
     },
+    /// List stored policies and trust policies that are invalid. Fails if there are any
+    Check,
     /// Delete a policy, with immediate effect wherever it is attached
     Delete {
         /// Name of the policy
@@ -61,6 +63,7 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
         Policies::Write { name, file } => write(client, name, file),
         Policies::List => {
             let all = client.list(&ListPoliciesRequest::default())?;
+            warn_of_problems(client, "Policy", None)?;
             print_all(
                 format,
                 &all,
@@ -70,12 +73,14 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
         }
         Policies::Show { name } => {
             let answer = client.call(&GetPolicyRequest { policy_id: id(client, name)? })?;
+            warn_of_problems(client, "Policy", Some(name))?;
             let document = &answer.policy_document;
             match format {
                 Format::Table => say!("{document}"),
                 Format::Json | Format::Yaml | Format::Name => print_data(format, &serde_json::from_str(document)?),
             }
         }
+        Policies::Check => check(client, format),
         Policies::Delete { name } => {
             client.call(&DeletePolicyRequest { policy_id: vec![id(client, name)?] })?;
             inform!("Deleted policy {name}.");
@@ -90,6 +95,30 @@ pub fn run(client: &Client, command: &Policies, format: Format) -> Result<()> {
             client.call(&request).map(drop)
         }
     }
+}
+
+fn check(client: &Client, format: Format) -> Result<()> {
+    let all = client.call(&ListPolicyProblemsRequest {})?.items(|f| f.problems);
+    if all.is_empty() && format == Format::Table {
+        return say!("All policies and trust policies are valid.");
+    }
+    print_all(format, &all, ["kind", "name", "problem"], |problem| cells!(problem; kind, name, message))?;
+    if !all.is_empty() {
+        bail!(
+            "the listed documents are invalid and may not do what their authors intended. Correct them with \
+             `cetcd access policy write` or `cetcd access role write`"
+        );
+    }
+    Ok(())
+}
+
+/// Warns of the invalid documents of a `kind` (Policy or Role), or of the one with this `name`.
+pub fn warn_of_problems(client: &Client, kind: &str, name: Option<&str>) -> Result<()> {
+    let Some(answer) = unless_refused(client.call(&ListPolicyProblemsRequest {}))? else { return Ok(()) };
+    for problem in answer.problems.iter().filter(|one| one.kind == kind && name.is_none_or(|name| one.name == name)) {
+        inform!("warning: {} {} is invalid: {}", kind.to_lowercase(), one_line(&problem.name), problem.message);
+    }
+    Ok(())
 }
 
 fn write(client: &Client, name: &str, file: &Path) -> Result<()> {

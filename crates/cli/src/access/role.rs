@@ -78,6 +78,7 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
             Ok(())
         }
         Roles::List => {
+            policy::warn_of_problems(client, "Role", None)?;
             let all = client.list(&DescribeRoleListRequest::default())?;
             print_all(format, &all, ["name", "arn", "created"], |role| cells!(role; role_name, role_arn, add_time))
         }

@@ -83,8 +83,8 @@ pub fn run(client: &Client, command: &Users, format: Format) -> Result<()> {
             let made = client.call(&AddUserRequest {
                 name: name.clone(),
                 remark: remark.clone(),
-                console_login: None,
                 use_api: Some(1),
+                ..Default::default()
             })?;
             for policy_id in policies {
                 client.call(&AttachUserPolicyRequest { policy_id, attach_uin: made.uin })?;

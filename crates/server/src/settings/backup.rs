@@ -1,9 +1,13 @@
 //! Backups.
 
+use anyhow::{Result, bail};
+use cetcd_backup::Location;
+use cetcd_core::backup::is_bucket_name;
+use cetcd_service::AllowedBuckets;
 use secrecy::SecretString;
 use serde::Deserialize;
 
-use super::load::secret;
+use super::load::{list, secret};
 
 /// Backups.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -21,4 +25,68 @@ pub struct Backup {
     /// What belongs to a key that is good for some time only.
     #[serde(deserialize_with = "secret")]
     pub session_token: Option<SecretString>,
+    /// The buckets that accounts may name in `CosBucketName`, each as `ACCOUNT=BUCKET`.
+    #[serde(deserialize_with = "list")]
+    pub allowed_buckets: Vec<String>,
+}
+
+impl Backup {
+    /// Reads `allowed_buckets`. `ACCOUNT=` alone gives the account an empty list.
+    pub fn buckets(&self) -> Result<AllowedBuckets> {
+        let default = match self.url.as_deref().map(Location::parse) {
+            Some(Ok(Location::S3(bucket) | Location::Cos(bucket))) => Some(bucket.name),
+            // Opening the storage reports an invalid URL.
+            _ => None,
+        };
+        let mut allowed = AllowedBuckets { default, ..AllowedBuckets::default() };
+        for entry in &self.allowed_buckets {
+            let parts = entry.split_once('=').map(|(account, bucket)| (account.trim(), bucket.trim()));
+            let Some((account, bucket)) = parts.filter(|(account, bucket)| is_account(account) && is_pattern(bucket))
+            else {
+                bail!(
+                    "each entry of `backup.allowed_buckets` must have the form ACCOUNT=BUCKET, such as \
+                     100000000002=team-backups or 100000000002=team-* (got {entry:?})"
+                );
+            };
+            let buckets = allowed.by_account.entry(account.to_owned()).or_default();
+            buckets.extend((!bucket.is_empty()).then(|| bucket.to_owned()));
+        }
+        Ok(allowed)
+    }
+}
+
+fn is_account(text: &str) -> bool {
+    text.len() == 12 && text.bytes().all(|byte| byte.is_ascii_digit())
+}
+
+/// Accepts nothing, a bucket name, or the start of one with a final `*`.
+fn is_pattern(text: &str) -> bool {
+    match text.strip_suffix('*') {
+        Some(prefix) => is_bucket_name(prefix) || is_bucket_name(&format!("{prefix}aaa")),
+        None => text.is_empty() || is_bucket_name(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn buckets(entries: &[&str]) -> Result<AllowedBuckets> {
+        let allowed_buckets = entries.iter().map(|entry| (*entry).to_owned()).collect();
+        Backup { url: Some("s3://backups/cetcd".to_owned()), allowed_buckets, ..Backup::default() }.buckets()
+    }
+
+    #[test]
+    fn entries_allow_buckets_by_account() {
+        let allowed = buckets(&["100000000002=exact", "100000000002 = t*", "100000000001="]).unwrap();
+        assert!(["exact", "team", "backups"].iter().all(|bucket| allowed.allows("100000000002", bucket)));
+        assert!(!allowed.allows("100000000002", "other") && !allowed.allows("100000000001", "other"));
+    }
+
+    #[test]
+    fn malformed_entries_are_refused() {
+        for entry in ["bucket", "team=bucket", "100000000002=My Bucket", "100000000002=*-team", "=bucket"] {
+            assert!(buckets(&[entry]).unwrap_err().to_string().contains("ACCOUNT=BUCKET"), "{entry}");
+        }
+    }
 }

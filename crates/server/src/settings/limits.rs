@@ -17,6 +17,8 @@ pub struct Limits {
     pub address_requests_per_second: u32,
     /// Instances of an account in a region.
     pub instances_per_region: usize,
+    /// Public ports of one account; 0 for no limit. By default, half of the ports if there are several accounts.
+    pub public_ports_per_account: Option<usize>,
     /// Connections at once.
     pub connections: usize,
     /// Connections of clients to one instance at once.
@@ -31,6 +33,7 @@ impl Default for Limits {
             account_region_requests_per_second: 500,
             address_requests_per_second: 1000,
             instances_per_region: 5,
+            public_ports_per_account: None,
             connections: 1024,
             connections_per_instance: 4096,
         }

@@ -117,7 +117,7 @@ pub async fn create(
     document: &str,
     now: Timestamp,
 ) -> Result<u64, Error> {
-    Policy::parse(document)?.check(account)?;
+    Policy::parse(document)?;
     attempt(|| async {
         // Every policy that gets a name puts the account's record again: so two at once see each other's.
         let alone = alone(store, account).await?;
@@ -150,7 +150,7 @@ pub async fn update(
     now: Timestamp,
 ) -> Result<(), Error> {
     if let Some(document) = &change.document {
-        Policy::parse(document)?.check(account)?;
+        Policy::parse(document)?;
     }
     attempt(|| async {
         let alone = alone(store, account).await?;

@@ -1,7 +1,7 @@
 //! Roles, directly on the store: what they may do, and who may take them on for a while.
 
 use cetcd_core::Entropy;
-use cetcd_identity::{Facts, Login, Trust};
+use cetcd_identity::{Facts, Login, Resource, Trust};
 use cetcd_store::{Compare, Entry, Store, Txn};
 use jiff::Timestamp;
 
@@ -54,6 +54,37 @@ pub enum Which {
     Name(String),
 }
 
+impl Which {
+    /// The account and the role in `qcs::cam::uin/{account}:role/{id}` or `…:roleName/{name}`.
+    pub(crate) fn from_arn(arn: &str) -> Option<(&str, Self)> {
+        let (account, role) = arn.strip_prefix("qcs::cam::uin/")?.split_once(':')?;
+        let which = match role.split_once('/')? {
+            ("role", id) => Self::Id(id.parse().ok()?),
+            ("roleName", name) => Self::Name(name.to_owned()),
+            _ => return None,
+        };
+        let is_number = !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit());
+        is_number.then_some((account, which))
+    }
+
+    /// Reads an ARN, or else the name of a role in `account`.
+    pub(crate) fn from_arn_or_name<'a>(text: &'a str, account: &'a str) -> (&'a str, Self) {
+        Self::from_arn(text).unwrap_or_else(|| (account, Self::Name(text.to_owned())))
+    }
+
+    /// The role as policies name it. If the role was `found`, its name and its ID both match.
+    pub(crate) fn resource(&self, account: &str, found: Option<&RoleInfo>) -> Resource {
+        let named = match self {
+            Self::Id(id) => Resource::role(account, *id),
+            Self::Name(name) => Resource::role_named(account, name),
+        };
+        match found {
+            Some(role) => named.also(Resource::role(account, role.id)).also(Resource::role_named(account, &role.name)),
+            None => named,
+        }
+    }
+}
+
 impl From<RoleRecord> for RoleInfo {
     fn from(record: RoleRecord) -> Self {
         let RoleRecord { id, name, description, trust, session_seconds, created_at, updated_at, .. } = record;
@@ -81,7 +112,7 @@ pub async fn create(
     new: &NewRole<'_>,
     now: Timestamp,
 ) -> Result<u64, Error> {
-    Trust::parse(new.trust)?.check()?;
+    Trust::parse(new.trust)?;
     attempt(|| async {
         let alone = alone(store, account).await?;
         let others = list(store, account).await?;
@@ -128,7 +159,7 @@ pub async fn set_trust(
     trust: &str,
     now: Timestamp,
 ) -> Result<(), Error> {
-    Trust::parse(trust)?.check()?;
+    Trust::parse(trust)?;
     change_role(store, account, which, |role| {
         trust.clone_into(&mut role.trust);
         role.updated_at = now;

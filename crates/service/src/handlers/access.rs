@@ -4,6 +4,7 @@
 mod groups;
 mod keys;
 mod policies;
+mod review;
 mod roles;
 mod sts;
 mod test;

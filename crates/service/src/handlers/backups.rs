@@ -1,5 +1,6 @@
 //! Snapshots, backup policies and restores.
 
+pub(crate) mod buckets;
 pub(crate) mod catalogue;
 pub(crate) mod describe;
 pub(crate) mod policies;

@@ -40,7 +40,7 @@ pub async fn call_with(
     let mut request: Value = serde_json::from_str(info.example_request).unwrap();
     match info.target {
         Target::Instance(parameter) => request[parameter] = json!(id),
-        Target::Prometheus(_) | Target::NewInstance | Target::Account | Target::Caller => {}
+        Target::Prometheus(_) | Target::NewInstance | Target::Role(_) | Target::Account | Target::Caller => {}
         // All that there is.
         Target::Each => request = if request["TaskID"].is_null() { json!({}) } else { request },
     }

@@ -225,3 +225,19 @@ async fn creation_with_allowed_networks_needs_client_certificates() {
     let text = refusal(bench.ask::<CreateEtcdInstance>(request).await, Code::OperationDenied);
     assert!(text.contains("`ClientCertAuth`"), "{text}");
 }
+
+#[tokio::test]
+async fn concurrent_requests_cannot_exceed_the_port_limit_of_an_account() {
+    let limits = Limits { public_ports: 4, public_ports_per_account: Some(1), ..Limits::default() };
+    let bench = Bench::with_limits(limits).await;
+    let ids = [settled(&bench).await, settled(&bench).await];
+    let [one, other] = ids.map(|id| {
+        let allowed_networks = vec!["10.0.0.0/8".to_owned()];
+        bench.ask::<EnableEtcdInternet>(EnableEtcdInternetRequest { instance_id: id.into(), allowed_networks })
+    });
+    let (one, other) = tokio::join!(biased; one, other);
+    one.unwrap();
+    assert!(refusal(other, Code::LimitExceeded).contains("`limits.public_ports_per_account`"));
+    refusal(bench.ask::<CreateEtcdInstance>(creation_allowing("10.0.0.0/8")).await, Code::LimitExceeded);
+    bench.ask_as::<CreateEtcdInstance>(&stranger(), creation_allowing("10.0.0.0/8")).await.unwrap();
+}

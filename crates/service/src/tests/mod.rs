@@ -153,6 +153,7 @@ impl Bench {
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
             storage: Arc::new(Storage { snapshots: Vec::new(), transfers: Arc::clone(&transfers) }),
+            buckets: crate::AllowedBuckets::default(),
             key_access: KeyAccess::Write,
             audit: None,
             alertmanager: None,

@@ -21,6 +21,7 @@ use super::{page, refusal, time, uin};
 use crate::accounts::{
     groups,
     policies::{self, PolicyChange, PolicyInfo},
+    review::Kind,
     roles, users,
 };
 use crate::{Context, Handler, Service};
@@ -47,6 +48,7 @@ impl Handler<CreatePolicy> for Service {
     async fn handle(&self, context: &Context, request: CreatePolicyRequest) -> Result<CreatePolicyResponse, Error> {
         let (name, description) = (&request.policy_name, request.description.unwrap_or_default());
         let document = &request.policy_document;
+        self.require_valid(context, Kind::Policy, document).await?;
         let made = policies::create(
             self.records(),
             self.entropy.as_ref(),
@@ -67,6 +69,9 @@ impl Handler<UpdatePolicy> for Service {
             (Some(id), name) => (id, name),
             (None, name) => (self.policy_id(context, None, name).await?, None),
         };
+        if let Some(document) = &request.policy_document {
+            self.require_valid(context, Kind::Policy, document).await?;
+        }
         let change = PolicyChange { name, description: request.description, document: request.policy_document };
         self.changed(policies::update(self.records(), &context.account, id, &change, context.now).await).await?;
         Ok(UpdatePolicyResponse { policy_id: id })

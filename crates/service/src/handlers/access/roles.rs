@@ -16,6 +16,7 @@ use cetcd_api::{
 use super::{page, policies::CREATE_MODE, refusal, time};
 use crate::accounts::{
     policies::PolicyInfo,
+    review::Kind,
     roles::{self, NewRole, Which},
 };
 use crate::{Context, Handler, Service};
@@ -25,11 +26,13 @@ const SESSION_SECONDS: u64 = 7200;
 
 impl Handler<CreateRole> for Service {
     async fn handle(&self, context: &Context, request: CreateRoleRequest) -> Result<CreateRoleResponse, Error> {
+        context.require(&context.role(&context.account, &Which::Name(request.role_name.clone()), None))?;
+        self.require_valid(context, Kind::Role, &request.policy_document).await?;
         let new = NewRole {
             name: &request.role_name,
             description: request.description.as_deref().unwrap_or_default(),
             trust: &request.policy_document,
-            session_seconds: request.session_duration.unwrap_or(SESSION_SECONDS),
+            session_seconds: request.session_duration.filter(|seconds| *seconds > 0).unwrap_or(SESSION_SECONDS),
         };
         let id = self
             .changed(roles::create(self.records(), self.entropy.as_ref(), &context.account, &new, context.now).await)
@@ -41,6 +44,7 @@ impl Handler<CreateRole> for Service {
 impl Handler<DeleteRole> for Service {
     async fn handle(&self, context: &Context, request: DeleteRoleRequest) -> Result<DeleteRoleResponse, Error> {
         let role = which("RoleId", request.role_id, request.role_name)?;
+        self.require_role(context, &role).await?;
         self.changed(roles::delete(self.records(), &context.account, &role).await).await?;
         Ok(DeleteRoleResponse {})
     }
@@ -49,6 +53,7 @@ impl Handler<DeleteRole> for Service {
 impl Handler<GetRole> for Service {
     async fn handle(&self, context: &Context, request: GetRoleRequest) -> Result<GetRoleResponse, Error> {
         let role = which("RoleId", request.role_id, request.role_name)?;
+        self.require_role(context, &role).await?;
         let role = roles::get(self.records(), &context.account, &role).await.map_err(refusal)?;
         Ok(GetRoleResponse { role_info: shown(context, role) })
     }
@@ -74,6 +79,8 @@ impl Handler<UpdateAssumeRolePolicy> for Service {
         request: UpdateAssumeRolePolicyRequest,
     ) -> Result<UpdateAssumeRolePolicyResponse, Error> {
         let role = which("RoleId", request.role_id, request.role_name)?;
+        self.require_role(context, &role).await?;
+        self.require_valid(context, Kind::Role, &request.policy_document).await?;
         let (account, document) = (&context.account, &request.policy_document);
         self.changed(roles::set_trust(self.records(), account, &role, document, context.now).await).await?;
         Ok(UpdateAssumeRolePolicyResponse {})
@@ -87,6 +94,7 @@ impl Handler<AttachRolePolicy> for Service {
         request: AttachRolePolicyRequest,
     ) -> Result<AttachRolePolicyResponse, Error> {
         let role = which("AttachRoleId", request.attach_role_id, request.attach_role_name)?;
+        self.require_role(context, &role).await?;
         let policy = self.policy_id(context, request.policy_id, request.policy_name).await?;
         self.changed(roles::attach(self.records(), &context.account, &role, policy, context.now).await).await?;
         Ok(AttachRolePolicyResponse {})
@@ -100,6 +108,7 @@ impl Handler<DetachRolePolicy> for Service {
         request: DetachRolePolicyRequest,
     ) -> Result<DetachRolePolicyResponse, Error> {
         let role = which("DetachRoleId", request.detach_role_id, request.detach_role_name)?;
+        self.require_role(context, &role).await?;
         let policy = self.policy_id(context, request.policy_id, request.policy_name).await?;
         self.changed(roles::detach(self.records(), &context.account, &role, policy).await).await?;
         Ok(DetachRolePolicyResponse {})
@@ -113,7 +122,10 @@ impl Handler<ListAttachedRolePolicies> for Service {
         request: ListAttachedRolePoliciesRequest,
     ) -> Result<ListAttachedRolePoliciesResponse, Error> {
         let role = which("RoleId", request.role_id, request.role_name)?;
-        let attached = roles::attached(self.records(), &context.account, &role).await.map_err(refusal)?;
+        self.require_role(context, &role).await?;
+        let mut attached = roles::attached(self.records(), &context.account, &role).await.map_err(refusal)?;
+        let (kind, keyword) = (request.policy_type.as_deref(), request.keyword.unwrap_or_default());
+        attached.retain(|(policy, _)| policy.name.contains(&keyword) && kind.is_none_or(|kind| kind == policy.kind()));
         let (total_num, page) = page(attached, Some(request.page), Some(request.rp));
         let shown = |(policy, at): (PolicyInfo, _)| AttachedPolicyOfRole {
             policy_id: policy.id,
@@ -124,6 +136,24 @@ impl Handler<ListAttachedRolePolicies> for Service {
             description: policy.description,
         };
         Ok(ListAttachedRolePoliciesResponse { list: Some(page.into_iter().map(shown).collect()), total_num })
+    }
+}
+
+impl Service {
+    /// Requires permission for the request's action on a role of the caller's account, whether or not the role exists.
+    async fn require_role(&self, context: &Context, role: &Which) -> Result<(), Error> {
+        if context.access.is_root() {
+            return Ok(());
+        }
+        let found = self.find_role(&context.account, role).await?;
+        context.require(&context.role(&context.account, role, found.as_ref()))
+    }
+
+    pub(super) async fn find_role(&self, account: &str, role: &Which) -> Result<Option<roles::RoleInfo>, Error> {
+        match roles::get(self.records(), account, role).await {
+            Err(crate::Error::NoSuchRole { .. }) => Ok(None),
+            found => found.map(Some).map_err(refusal),
+        }
     }
 }
 

@@ -3,22 +3,24 @@
 use std::sync::Arc;
 
 use cetcd_api::{
-    Code, Error,
+    Action, Code, Error,
     actions::{
         AssumeRole, AssumeRoleRequest, AssumeRoleResponse, AssumeRoleWithWebIdentity, AssumeRoleWithWebIdentityRequest,
-        AssumeRoleWithWebIdentityResponse, GetCallerIdentity, GetCallerIdentityRequest, GetCallerIdentityResponse,
-        GetFederationToken, GetFederationTokenRequest, GetFederationTokenResponse,
+        AssumeRoleWithWebIdentityResponse, DescribeEtcdInstances, GetCallerIdentity, GetCallerIdentityRequest,
+        GetCallerIdentityResponse, GetFederationToken, GetFederationTokenRequest, GetFederationTokenResponse,
     },
     structures::Credentials,
 };
-use cetcd_identity::{Login, Policy};
+use cetcd_core::Instance;
+use cetcd_identity::{Inventory, Login};
 use jiff::{SignedDuration, Timestamp};
 use percent_encoding::percent_decode_str;
 use secrecy::ExposeSecret;
 
 use super::refusal;
 use crate::accounts::{
-    roles::{self, Which},
+    review::{self, Kind},
+    roles::Which,
     session::{self, Role, Wanted},
 };
 use crate::{Context, Credentials as _, Handler, Service};
@@ -78,7 +80,7 @@ impl Handler<GetFederationToken> for Service {
                 format!("不大于 {LONGEST_OF_ROOT}（主账号的上限）"),
             ));
         }
-        let policy = Some(document(&context.account, &request.policy)?);
+        let policy = Some(self.session_policy(context, &context.account, &request.policy).await?);
         let (credentials, expires) = self.session(context, request.name, None, policy, seconds);
         Ok(GetFederationTokenResponse {
             credentials,
@@ -93,19 +95,20 @@ impl Handler<AssumeRole> for Service {
     async fn handle(&self, context: &Context, request: AssumeRoleRequest) -> Result<AssumeRoleResponse, Error> {
         require_lasting_key(context)?;
         let arn = &request.role_arn;
-        let (account, which) = named(arn).ok_or_else(|| malformed_arn(arn))?;
-        let found = match roles::get(self.records(), account, &which).await {
-            Err(crate::Error::NoSuchRole { .. }) => None,
-            found => Some(found.map_err(refusal)?),
-        };
+        let (account, which) = Which::from_arn(arn).ok_or_else(|| malformed_arn(arn))?;
+        let found = self.find_role(account, &which).await?;
         let role = found.filter(|role| role.trusts(&context.account, &context.user, &context.facts()));
+        // Only a trusted caller's policies are matched against the role's other name, so that others cannot probe it.
+        context.require(&context.role(account, &which, role.as_ref()))?;
         let role = role.ok_or_else(|| no_such_role(arn))?;
         let seconds = request.duration_seconds.unwrap_or(role.session_seconds);
         if seconds > role.session_seconds {
             return Err(session_too_long(seconds, role.session_seconds));
         }
-        let policy = request.policy.filter(|policy| !policy.is_empty());
-        let policy = policy.map(|policy| document(account, &policy)).transpose()?;
+        let policy = match request.policy.filter(|policy| !policy.is_empty()) {
+            Some(policy) => Some(self.session_policy(context, account, &policy).await?),
+            None => None,
+        };
         let role = Role { account: account.to_owned(), id: role.id };
         let (credentials, expires) = self.session(context, request.role_session_name, Some(role), policy, seconds);
         let expiration = expires.strftime(TIME).to_string();
@@ -121,7 +124,7 @@ impl Handler<AssumeRoleWithWebIdentity> for Service {
         request: AssumeRoleWithWebIdentityRequest,
     ) -> Result<AssumeRoleWithWebIdentityResponse, Error> {
         let arn = &request.role_arn;
-        let (account, which) = named(arn).ok_or_else(|| malformed_arn(arn))?;
+        let (account, which) = Which::from_arn(arn).ok_or_else(|| malformed_arn(arn))?;
         let (logins, provider, now) = (Arc::clone(&self.logins), request.provider_id.clone(), context.now);
         let verifying = tokio::task::spawn_blocking(move || logins.verify(&provider, &request.web_identity_token, now));
         let claims = verifying.await.map_err(|_| Error::internal())?.map_err(untrusted)?;
@@ -131,10 +134,7 @@ impl Handler<AssumeRoleWithWebIdentity> for Service {
             subject: &claims.subject,
             audiences: &claims.audiences,
         };
-        let found = match roles::get(self.records(), account, &which).await {
-            Err(crate::Error::NoSuchRole { .. }) => None,
-            found => Some(found.map_err(refusal)?),
-        };
+        let found = self.find_role(account, &which).await?;
         let role = found.filter(|role| role.trusts_login(&login, &context.facts()));
         let role = role.ok_or_else(|| no_such_role(arn))?;
         let wanted = request.duration_seconds.and_then(|seconds| u64::try_from(seconds).ok());
@@ -206,6 +206,23 @@ fn no_such_role(arn: &str) -> Error {
 }
 
 impl Service {
+    /// Decodes and checks the policy of a session in `account`.
+    async fn session_policy(&self, context: &Context, account: &str, given: &str) -> Result<String, Error> {
+        // Anybody can request a session, so an error must not reveal an instance that the caller cannot list.
+        let is_visible = |instance: &Instance| {
+            let there = Context { region: instance.region.as_str().into(), ..context.clone() };
+            let list = <DescribeEtcdInstances as Action>::INFO;
+            account == &*context.account && there.require_action(list, &there.instance(instance.id.as_str())).is_ok()
+        };
+        let inventory = self.inventory(account, is_visible).await?;
+        if given.trim_start().starts_with('{') {
+            return checked(given, &inventory);
+        }
+        // CAM expects URL encoding. Go and Java encode a space as `+`. JavaScript's encodeURI leaves a real `+` as it is.
+        let decoded = |text: &str| checked(&percent_decode_str(text).decode_utf8_lossy(), &inventory);
+        decoded(&given.replace('+', " ")).or_else(|error| decoded(given).map_err(|_| error))
+    }
+
     /// A temporary key pair, and when it ends.
     fn session(
         &self,
@@ -239,23 +256,8 @@ fn require_lasting_key(context: &Context) -> Result<(), Error> {
     ))
 }
 
-/// The account and the role that `qcs::cam::uin/{account}:role/{id}` or `…:roleName/{name}` names.
-fn named(arn: &str) -> Option<(&str, Which)> {
-    let (account, role) = arn.strip_prefix("qcs::cam::uin/")?.split_once(':')?;
-    let which = match role.split_once('/')? {
-        ("role", id) => Which::Id(id.parse().ok()?),
-        ("roleName", name) => Which::Name(name.to_owned()),
-        _ => return None,
-    };
-    let is_number = !account.is_empty() && account.bytes().all(|byte| byte.is_ascii_digit());
-    is_number.then_some((account, which))
-}
-
-/// The policy of a session with what `account` has. The cloud wants it URL-encoded, and not every client does that.
-fn document(account: &str, given: &str) -> Result<String, Error> {
-    let is_encoded = !given.trim_start().starts_with('{');
-    let decoded = if is_encoded { percent_decode_str(given).decode_utf8_lossy() } else { given.into() };
-    if decoded.len() > MAX_POLICY_BYTES {
+fn checked(document: &str, inventory: &Inventory) -> Result<String, Error> {
+    if document.len() > MAX_POLICY_BYTES {
         let most = MAX_POLICY_BYTES / 1024;
         return Err(Error::new(
             Code::InvalidParameterValue,
@@ -263,7 +265,6 @@ fn document(account: &str, given: &str) -> Result<String, Error> {
             format!("临时密钥的策略超过 {most} KiB 的上限。请减少接口数量，或使用 `*` 通配。"),
         ));
     }
-    let checked = Policy::parse(&decoded).and_then(|policy| policy.check(account));
-    checked.map_err(|error| refusal(error.into()))?;
-    Ok(decoded.into_owned())
+    review::check(Kind::Policy, document, inventory).map_err(|error| refusal(error.into()))?;
+    Ok(document.to_owned())
 }

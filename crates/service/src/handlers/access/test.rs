@@ -1,12 +1,17 @@
 //! TestUserAccess: what would be decided about a request that is not made.
 
 use cetcd_api::{
-    Error,
+    Code, Error, Target,
     actions::{TestUserAccess, TestUserAccessRequest, TestUserAccessResponse},
 };
+use cetcd_core::{InstanceId, PrometheusId, backup::Outline};
+use cetcd_identity::KnownInstance;
 
 use super::refusal;
-use crate::accounts::policies;
+use crate::accounts::{
+    policies, review,
+    roles::{RoleInfo, Which},
+};
 use crate::{Access, Context, Handler, Service};
 
 impl Handler<TestUserAccess> for Service {
@@ -32,15 +37,30 @@ impl Handler<TestUserAccess> for Service {
             }
         };
         let region = request.resource_region.filter(|region| !region.is_empty());
+        if let Some(region) = region.as_ref().filter(|region| !self.regions.contains(region)) {
+            return Err(Error::wrong_value(region, "ResourceRegion").expected_one_of(self.regions.as_slice()));
+        }
+        let named = request.resource_id.as_deref().filter(|id| !id.is_empty());
+        let (id, home) = self.resolve(context, action.target, named, region.as_deref())?;
         let asking = Context {
             user: user.into(),
             access,
-            region: region.map_or_else(|| context.region.clone(), Into::into),
+            region: region.or(home).map_or_else(|| context.region.clone(), Into::into),
             source_ip,
             ..context.clone()
         };
-        let id = request.resource_id.as_deref().filter(|id| !id.is_empty());
-        let (resource, decision) = asking.decision(id);
+        let (resource, decision) = if let (Target::Role(_), Some(role)) = (action.target, named) {
+            let (account, which) = Which::from_arn_or_name(role, &context.account);
+            let found = self.find_role(account, &which).await?;
+            let is_visible = |role: &RoleInfo| {
+                account == &*context.account || role.trusts(&asking.account, &asking.user, &asking.facts())
+            };
+            let resource = asking.role(account, &which, found.filter(is_visible).as_ref());
+            let decision = asking.decision_on(&resource);
+            (Some(resource), decision)
+        } else {
+            asking.decision(id.as_deref())
+        };
         Ok(TestUserAccessResponse {
             allowed: decision.is_allowed(),
             reason: match context.language {
@@ -49,5 +69,73 @@ impl Handler<TestUserAccess> for Service {
             },
             resource: resource.map_or_else(|| "*".to_owned(), |resource| resource.to_string()),
         })
+    }
+}
+
+impl Service {
+    /// Returns the ID of the etcd or Prometheus instance that is `named`, and its region if it exists. An unknown ID is
+    /// kept, so that a policy can be tested with any ID. An unknown name is an error, because no policy could match it.
+    fn resolve(
+        &self,
+        context: &Context,
+        target: Target,
+        named: Option<&str>,
+        region: Option<&str>,
+    ) -> Result<(Option<String>, Option<String>), Error> {
+        let (id, home) = match (target, named) {
+            (Target::Instance(_) | Target::Prometheus(_), None) => ("*".to_owned(), None),
+            (Target::Prometheus(_) | Target::Each, Some(id)) if PrometheusId::parse(id).is_some() => {
+                let mut all = self.view.prometheus().into_iter();
+                let found = all.find(|one| one.id.as_str() == id && one.account == *context.account);
+                (id.to_owned(), found.map(|one| one.region.clone()))
+            }
+            (Target::Prometheus(_), Some(other)) => {
+                return Err(Error::wrong_value(other, "ResourceId").expected(
+                    "the ID of a Prometheus instance, such as prom-abcd1234",
+                    "Prometheus 实例 ID，如 prom-abcd1234",
+                ));
+            }
+            (Target::Instance(_) | Target::Each, Some(named)) => {
+                match self.instance_named(&context.account, region.unwrap_or(&context.region), named)? {
+                    Some(instance) => (instance.id, Some(instance.region)),
+                    None if InstanceId::parse(named).is_some() => (named.to_owned(), None),
+                    None => return Err(Error::instance_not_found(named)),
+                }
+            }
+            _ => return Ok((None, None)),
+        };
+        Ok((Some(id), home))
+    }
+
+    /// Finds an instance by its ID, or by its name in `region`. An empty region means all regions. A deleted instance
+    /// counts while it has backups, but an existing one with the same name takes precedence.
+    fn instance_named(&self, account: &str, region: &str, named: &str) -> Result<Option<KnownInstance>, Error> {
+        let existing = self.view.instances_where(|instance| instance.account == account);
+        let existing: Vec<_> = existing.iter().map(|instance| review::known(instance)).collect();
+        let deleted = self.view.backed_up_ids().into_iter().filter_map(|id| {
+            let snapshots = self.view.snapshots_of(&id);
+            let region = snapshots.iter().find(|snapshot| snapshot.account == account)?.region.clone();
+            let outline = Outline::newest(snapshots.iter().map(AsRef::as_ref));
+            Some(KnownInstance { id: id.into(), name: outline.map(|one| one.name.clone()).unwrap_or_default(), region })
+        });
+        let deleted: Vec<_> = deleted.collect();
+        if let Some(instance) = existing.iter().chain(&deleted).find(|instance| instance.id == named) {
+            return Ok(Some(instance.clone()));
+        }
+        for mut found in [existing, deleted] {
+            found.retain(|instance| instance.name == named && (region.is_empty() || instance.region == region));
+            if found.len() > 1 {
+                let ids = found.iter().map(|instance| instance.id.as_str()).collect::<Vec<_>>().join(", ");
+                return Err(Error::new(
+                    Code::InvalidParameterValue,
+                    format!("Several instances are named `{named}`. Use one of their IDs: {ids}."),
+                    format!("有多个实例名为 `{named}`，请改用其中一个实例的 ID：{ids}。"),
+                ));
+            }
+            if let Some(instance) = found.pop() {
+                return Ok(Some(instance));
+            }
+        }
+        Ok(None)
     }
 }

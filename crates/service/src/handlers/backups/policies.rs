@@ -39,6 +39,7 @@ impl Handler<CreateEtcdSnapshotPolicy> for Service {
         let name = request.snapshot_policy_name;
         check_bucket(request.backup_settings.as_ref(), "BackupSettings")?;
         let (settings, password) = request.backup_settings.map_or_else(Default::default, backup);
+        self.require_bucket(context, settings.cos_bucket_name.as_deref())?;
         self.change_policy(context, &request.instance_id, &name, |instance, present| {
             let id = &instance.id;
             if present.is_some() {
@@ -71,6 +72,7 @@ impl Handler<ModifyEtcdSnapshotPolicy> for Service {
     ) -> Result<ModifyEtcdSnapshotPolicyResponse, Error> {
         let (name, wanted) = (request.snapshot_policy_name, request.backup_settings);
         check_bucket(Some(&wanted), "BackupSettings")?;
+        self.require_bucket(context, wanted.cos_bucket_name.as_deref())?;
         self.change_policy(context, &request.instance_id, &name, |instance, present| {
             let id = &instance.id;
             let present = present.ok_or_else(|| not_found(id, &name))?;

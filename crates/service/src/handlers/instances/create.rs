@@ -91,6 +91,7 @@ impl Handler<CreateEtcdInstance> for Service {
         request: CreateEtcdInstanceRequest,
     ) -> Result<CreateEtcdInstanceResponse, Error> {
         let wanted = Wanted::read(request, &context.region, &self.networks, &self.offered())?;
+        self.require_bucket(context, wanted.spec.cluster.backup.cos_bucket_name.as_deref())?;
         let id = self.create(context, &wanted, TaskKind::CreateInstance).await?;
         Ok(CreateEtcdInstanceResponse { instance_id: id.into() })
     }
@@ -111,6 +112,10 @@ impl Service {
         if wanted.spec.cluster.internet.is_some() {
             context.require_action(<EnableEtcdInternet as Action>::INFO, &context.instance("*"))?;
         }
+        let _alone = match wanted.spec.cluster.internet {
+            Some(_) => Some(self.enter_port_queue(context).await),
+            None => None,
+        };
         // A try fails where another creation of the account was quicker. Each of those takes a place, so after as
         // many failures as there are places the next try finds that none is left.
         let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);

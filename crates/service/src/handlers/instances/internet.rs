@@ -1,5 +1,7 @@
 //! EnableEtcdInternet, DisableEtcdInternet and DescribeEtcdInternet: reaching an instance from outside.
 
+use std::sync::Arc;
+
 use cetcd_api::{
     Code, Error,
     actions::{
@@ -17,6 +19,7 @@ use cetcd_core::{
     task::TaskKind,
 };
 use ipnet::IpNet;
+use tokio::sync::OwnedMutexGuard;
 
 use crate::{
     Context, Handler, Service,
@@ -32,6 +35,7 @@ impl Handler<EnableEtcdInternet> for Service {
     ) -> Result<EnableEtcdInternetResponse, Error> {
         self.visible(context, &request.instance_id)?;
         let wanted = Internet { allowed: networks(&request.allowed_networks)? };
+        let _alone = self.enter_port_queue(context).await;
         self.converge(context, &request.instance_id, TaskKind::EnableInternet, |instance| {
             if instance.spec.cluster.internet.as_ref() == Some(&wanted) {
                 return Ok(());
@@ -109,8 +113,13 @@ impl Service {
         if self.limits.public_ports == 0 {
             return Err(turned_off());
         }
-        if self.open_instances(&instance.id) >= self.limits.public_ports {
+        let holders = self.port_holders(&instance.id);
+        if holders.len() >= self.limits.public_ports {
             return Err(no_port_left(self.limits.public_ports));
+        }
+        let used = holders.iter().filter(|other| other.account == instance.account).count();
+        if let Some(limit) = self.ports_per_account().filter(|limit| used >= *limit) {
+            return Err(port_limit_reached(limit));
         }
         if self.routes.as_ref().is_some_and(|routes| !routes.reaches(&wanted.allowed)) {
             return Err(no_route(&wanted.allowed));
@@ -118,11 +127,26 @@ impl Service {
         Ok(())
     }
 
-    /// How many others hold a public address, or are about to.
-    fn open_instances(&self, id: &InstanceId) -> usize {
-        let others = self.view.instances_where(|other| other.id != *id && other.spec.hosting.is_process());
+    /// Makes an account's requests for public ports take turns, so that each one counts the ports of the earlier ones.
+    pub(super) async fn enter_port_queue(&self, context: &Context) -> OwnedMutexGuard<()> {
+        self.queues.enter(&format!("public-ports/{}", context.account)).await
+    }
+
+    /// The number of public ports that one account may use, if it is limited.
+    fn ports_per_account(&self) -> Option<usize> {
+        match self.limits.public_ports_per_account {
+            Some(0) => None,
+            Some(limit) => Some(limit),
+            None => (self.accounts.count() > 1).then(|| self.limits.public_ports.div_ceil(2)),
+        }
+    }
+
+    /// The other instances that have a public port, or are about to get one.
+    fn port_holders(&self, id: &InstanceId) -> Vec<Arc<Instance>> {
+        let mut others = self.view.instances_where(|other| other.id != *id && other.spec.hosting.is_process());
         let holds = |other: &InstanceId| self.view.status(other).is_some_and(|status| status.public.is_some());
-        others.iter().filter(|other| other.spec.cluster.internet.is_some() || holds(&other.id)).count()
+        others.retain(|other| other.spec.cluster.internet.is_some() || holds(&other.id));
+        others
     }
 
     /// The URL of the instance's public address, if clients can connect to it.
@@ -224,5 +248,17 @@ fn no_port_left(ports: usize) -> Error {
             "All {ports} public ports are in use. Turn off public access for another instance, or extend the range in the server setting `internet.ports`."
         ),
         format!("{ports} 个公网端口均已被占用。请关闭其他实例的公网访问，或扩大服务配置 `internet.ports` 的范围。"),
+    )
+}
+
+fn port_limit_reached(limit: usize) -> Error {
+    Error::new(
+        Code::LimitExceeded,
+        format!(
+            "The account has reached its limit of public ports ({limit}). Turn off public access for another instance, or ask the server's operator to raise the setting `limits.public_ports_per_account`."
+        ),
+        format!(
+            "账号使用的公网端口已达到 {limit} 个的上限。请关闭其他实例的公网访问，或联系服务运维人员调高配置项 `limits.public_ports_per_account`。"
+        ),
     )
 }

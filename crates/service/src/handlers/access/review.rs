@@ -1,0 +1,61 @@
+//! Checks policy documents against this server and account: before they are saved, and for ListPolicyProblems.
+
+use cetcd_api::{
+    Error, Language,
+    actions::{ListPolicyProblems, ListPolicyProblemsRequest, ListPolicyProblemsResponse},
+    structures::PolicyProblem,
+};
+use cetcd_core::Instance;
+use cetcd_identity::Inventory;
+
+use super::refusal;
+use crate::accounts::review::{self, Documents, Kind, Problem};
+use crate::{Context, Handler, Service};
+
+impl Handler<ListPolicyProblems> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        _request: ListPolicyProblemsRequest,
+    ) -> Result<ListPolicyProblemsResponse, Error> {
+        let documents = Documents::read(self.records(), &context.account).await.map_err(refusal)?;
+        let inventory = self.inventory(&context.account, |_| true).await?;
+        // An account can have two thousand documents.
+        let checking = tokio::task::spawn_blocking(move || documents.problems(&inventory));
+        let shown = |Problem { kind, name, error, .. }| PolicyProblem {
+            kind: match kind {
+                Kind::Policy => "Policy".to_owned(),
+                Kind::Role => "Role".to_owned(),
+            },
+            name,
+            message: match context.language {
+                Language::En => error.english(),
+                Language::Zh => error.chinese(),
+            },
+        };
+        let problems = checking.await.map_err(|_| Error::internal())?;
+        Ok(ListPolicyProblemsResponse { problems: problems.into_iter().map(shown).collect() })
+    }
+}
+
+impl Service {
+    /// Refuses a document of the caller's account that is malformed, or has a part that can never match.
+    pub(super) async fn require_valid(&self, context: &Context, kind: Kind, document: &str) -> Result<(), Error> {
+        let inventory = self.inventory(&context.account, |_| true).await?;
+        review::check(kind, document, &inventory).map_err(|error| refusal(error.into()))
+    }
+
+    /// The names that the policies of `account` can refer to. Errors may show the instances that are `visible`.
+    pub(super) async fn inventory(
+        &self,
+        account: &str,
+        visible: impl Fn(&Instance) -> bool,
+    ) -> Result<Inventory, Error> {
+        let own = self.view.instances_where(|instance| instance.account == account);
+        let instances =
+            own.iter().filter(|instance| visible(instance)).map(|instance| review::known(instance)).collect();
+        review::inventory(self.records(), account, &self.regions, self.logins.issuers(), instances)
+            .await
+            .map_err(refusal)
+    }
+}
