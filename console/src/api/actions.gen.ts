@@ -49,6 +49,7 @@ import type {
   GroupInfo,
   GroupMemberInfo,
   InstanceConfig,
+  PolicyProblem,
   RPCMethod,
   RegionInstance,
   RemainingAccess,
@@ -1088,6 +1089,13 @@ export interface ListPoliciesResponse {
   RequestId: string
 }
 
+export type ListPolicyProblemsRequest = Record<string, never>
+
+export interface ListPolicyProblemsResponse {
+  Problems: PolicyProblem[]
+  RequestId: string
+}
+
 export interface ListUsersForGroupRequest {
   GroupId: number
   Page?: number | null
@@ -1546,6 +1554,7 @@ export interface Actions {
   ListGroups: { request: ListGroupsRequest; response: ListGroupsResponse }
   ListGroupsForUser: { request: ListGroupsForUserRequest; response: ListGroupsForUserResponse }
   ListPolicies: { request: ListPoliciesRequest; response: ListPoliciesResponse }
+  ListPolicyProblems: { request: ListPolicyProblemsRequest; response: ListPolicyProblemsResponse }
   ListUsers: { request: ListUsersRequest; response: ListUsersResponse }
   ListUsersForGroup: { request: ListUsersForGroupRequest; response: ListUsersForGroupResponse }
   ModifyEtcdAttribute: { request: ModifyEtcdAttributeRequest; response: ModifyEtcdAttributeResponse }

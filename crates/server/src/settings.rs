@@ -202,6 +202,7 @@ fn check(settings: &Settings) -> Result<()> {
     }
     settings.audit.check()?;
     settings.identity.logins()?;
+    settings.backup.buckets()?;
     settings.charging.charges()?;
     settings.console.path()?;
     settings.maintenance.window()?;

@@ -23,8 +23,8 @@ pub use health::{
 };
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
-    GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, RemainingAccess, RoleInfo, SecretIdLastUsed, StrategyInfo,
-    SubAccountInfo,
+    GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,
+    StrategyInfo, SubAccountInfo,
 };
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};

@@ -96,7 +96,10 @@ pub fn run(client: &Client, command: &Roles, format: Format) -> Result<()> {
             set_outcome(outcome);
             Ok(())
         }
-        Roles::List => list(client, format),
+        Roles::List => {
+            policy::warn_of_problems(client, "Role", None)?;
+            list(client, format)
+        }
         Roles::Attach { policy, role } => attach(client, policy::id(client, policy)?, role),
         Roles::Detach { policy, role } => {
             let (policy_id, detach_role_name) = (Some(policy::id(client, policy)?), Some(role.clone()));

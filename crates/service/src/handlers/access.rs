@@ -5,6 +5,7 @@ mod groups;
 mod keys;
 mod policies;
 mod remaining;
+mod review;
 mod roles;
 mod sts;
 mod test;
