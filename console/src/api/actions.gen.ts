@@ -65,6 +65,7 @@ export interface AddUserRequest {
   Name: string
   Remark?: string | null
   ConsoleLogin?: number | null
+  NeedResetPassword?: number | null
   UseApi?: number | null
   DryRun?: boolean | null
 }
@@ -265,6 +266,7 @@ export interface CreateRoleRequest {
   PolicyDocument: string
   Description?: string | null
   SessionDuration?: number | null
+  ConsoleLogin?: number | null
   DryRun?: boolean | null
 }
 
@@ -370,7 +372,7 @@ export interface DeleteEtcdUserRequest {
 }
 
 export interface DeleteEtcdUserResponse {
-  Certificates: EtcdCertificate[] | null
+  Certificates?: EtcdCertificate[] | null
   RequestId: string
 }
 
@@ -399,8 +401,8 @@ export interface DeleteRoleRequest {
 }
 
 export interface DeleteRoleResponse {
-  RemainingAccess: RemainingAccess[] | null
-  RemainingAccessCount: number | null
+  RemainingAccess?: RemainingAccess[] | null
+  RemainingAccessCount?: number | null
   RequestId: string
 }
 
@@ -411,8 +413,8 @@ export interface DeleteUserRequest {
 }
 
 export interface DeleteUserResponse {
-  RemainingAccess: RemainingAccess[] | null
-  RemainingAccessCount: number | null
+  RemainingAccess?: RemainingAccess[] | null
+  RemainingAccessCount?: number | null
   RequestId: string
 }
 
@@ -1018,6 +1020,8 @@ export interface ListAttachedRolePoliciesRequest {
   Rp: number
   RoleId?: string | null
   RoleName?: string | null
+  PolicyType?: string | null
+  Keyword?: string | null
 }
 
 export interface ListAttachedRolePoliciesResponse {
@@ -1437,6 +1441,7 @@ export interface UpdateUserRequest {
   Name: string
   Remark?: string | null
   ConsoleLogin?: number | null
+  NeedResetPassword?: number | null
   DryRun?: boolean | null
 }
 

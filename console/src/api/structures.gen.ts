@@ -168,7 +168,7 @@ export interface EtcdCertificate {
   IssuedAt: string
   ExpiresAt: string
   State: string
-  IssuedBy: string | null
+  IssuedBy?: string | null
 }
 
 export interface EtcdCondition {
@@ -473,7 +473,7 @@ export interface RemainingAccess {
   InstanceId: string
   Name: string
   Grantee: string
-  GrantedBy: string | null
+  GrantedBy?: string | null
 }
 
 export interface RoleInfo {

@@ -155,7 +155,8 @@ fn attach(client: &Client, policy_id: u64, role: &str) -> Result<()> {
 
 /// The names of a role's policies, or `None` if the server refuses to list them.
 fn attached(client: &Client, role: &str) -> Result<Option<Vec<String>>> {
-    let request = ListAttachedRolePoliciesRequest { page: 1, rp: PAGE, role_id: None, role_name: Some(role.into()) };
+    let request =
+        ListAttachedRolePoliciesRequest { page: 1, rp: PAGE, role_name: Some(role.into()), ..Default::default() };
     let answer = unless_refused(client.call(&request))?;
     Ok(answer.map(|answer| answer.list.iter().flatten().map(|one| one.policy_name.clone()).collect()))
 }
