@@ -198,3 +198,14 @@ def test_read_only_user_sees_neither_key_names_nor_cam_parameters(server: Server
         record = records(viewer, action)[0]
         assert (record["Withheld"], record.get("Parameters"), record.get("Message")) == (True, None, None)
     assert json.loads(records(viewer, "ResizeEtcdInstance")[0]["Parameters"])["Size"] == 5
+
+
+def test_deny_of_credentials_also_hides_key_names(server: Server) -> None:
+    root, name = server.raw(), base64.b64encode(b"/customers/hidden").decode()
+    allow = {"effect": "allow", "action": "cetcd:*", "resource": "*"}
+    deny = {"effect": "deny", "action": "cetcd:DescribeEtcdCredentials", "resource": "*"}
+    allowed, denied = new_user(server, root, "with-data", allow), new_user(server, root, "without-data", allow, deny)
+    root.call("DeleteEtcdKey", {"InstanceId": INSTANCE, "Key": name, "ModRevision": 2})
+    assert name in records(allowed, "DeleteEtcdKey")[0]["Parameters"]
+    assert records(denied, "DeleteEtcdKey")[0]["Withheld"]
+    assert name not in json.dumps(ok(denied, "DescribeEtcdAuditLog", {}))

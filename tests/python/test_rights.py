@@ -75,6 +75,16 @@ def test_operator_cannot_gain_access_or_delete_through_a_parameter(server, insta
     refused("DryRunOperation", owner.cetcd, action, InstanceId=instance, DryRun=True, **parameters)
 
 
+def test_request_denied_for_its_effect_records_no_allow_statement(server, instance):
+    name, key = user(server, OPERATOR)
+    operator = As(server, *key)
+    refused("DryRunOperation", operator.cetcd, "ModifyEtcdAttribute", InstanceId=instance, Description="allowed", DryRun=True)
+    refused(DENIED, operator.cetcd, "ModifyEtcdAttribute", InstanceId=instance, EnableDeleteCos=True)
+    denied, allowed = cetcd(server, "audit", "list", "--user", name, "--output", "json")
+    assert OPERATOR in allowed["Decided"]
+    assert denied.get("Decided") is None and "cetcd:DeleteEtcdSnapshot" in denied["Message"]
+
+
 def test_operator_can_raise_retention_but_not_lower_it_again(server, instance):
     _, (secret_id, secret_key) = user(server, OPERATOR)
     environment = {"TENCENTCLOUD_SECRET_ID": secret_id, "TENCENTCLOUD_SECRET_KEY": secret_key, "TENCENTCLOUD_REGION": REGION}
@@ -143,3 +153,13 @@ def test_access_test_reports_a_deny_that_blocks_another_action(server, instance)
     }
     answer = json.loads(admin.users.call("TestUserAccess", question))["Response"]
     assert not answer["Allowed"] and name in answer["Reason"]
+
+
+def test_audit_log_of_a_restored_copy_starts_with_the_restore(server, instance):
+    api = Sdk(server)
+    copy = api.extension("RestoreEtcdSnapshot", {"InstanceId": instance, **COPY, "NewInstance": {"Name": "audited"}})["InstanceId"]
+    (record,) = cetcd(server, "audit", "list", "--instance", copy, "--output", "json")
+    assert (record["Action"], record["InstanceId"]) == ("RestoreEtcdSnapshot", instance)
+    assert record in cetcd(server, "audit", "list", "--instance", instance, "--output", "json")
+    cetcd(server, "wait", copy)
+    cetcd(server, "delete", copy, "--yes")

@@ -192,6 +192,13 @@ impl Context {
         }
     }
 
+    /// Whether the caller may call `action` on `resource`, including the effects that every request of it has.
+    pub(crate) fn may_call(&self, action: &'static ActionInfo, resource: &Resource) -> bool {
+        let access = Access(self.access.0.clone().map(|limited| Limited { action, ..limited }));
+        let caller = Self { access, ..self.clone() };
+        caller.may(resource) && caller.always_lacking(resource).is_none()
+    }
+
     /// Requires the permissions that `effect` takes on `resource`. The request's action must declare the effect.
     pub(crate) fn require_effect(&self, effect: &'static Effect, resource: &Resource) -> Result<(), Error> {
         let Some(limited) = &self.access.0 else { return Ok(()) };
@@ -265,9 +272,13 @@ impl Context {
         }
     }
 
-    /// What allowed a request with these parameters; `None` for the root user, whom nothing limits, and for a refusal.
-    pub(crate) fn allowed_by(&self, parameters: &Value) -> Option<String> {
-        self.access.0.as_ref()?;
+    /// The statement that allowed a request. `None` for the root user, whom nothing limits, and for a denied request.
+    pub(crate) fn allowed_by(&self, parameters: &Value, failure: Option<&Error>) -> Option<String> {
+        let action = self.access.0.as_ref()?.action;
+        // A handler can deny a request that was admitted, for example because of a parameter's effect.
+        if failure.is_some_and(|error| error.code() == refusal_code(action)) {
+            return None;
+        }
         match self.decision_about(parameters).1 {
             Decision::Allowed(because) => Some(because.english()),
             Decision::Denied(_) => None,

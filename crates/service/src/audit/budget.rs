@@ -15,6 +15,8 @@ const RESERVED_FOR_REFUSALS: u64 = 8;
 pub(super) struct Stream {
     account: String,
     is_refused: bool,
+    /// The other account that the caller belongs to, or `oidc`. Empty for the account's own users.
+    origin: String,
     caller: String,
     action: String,
 }
@@ -24,9 +26,12 @@ impl Stream {
         // Not the name of a role session, of which a caller can choose any number.
         let role = || record.user.split_once(':').filter(|_| record.session.is_some()).map(|(role, _)| role);
         let caller = record.actor_id.as_deref().or(record.actor.as_deref()).or_else(role).unwrap_or(&record.user);
+        // Another account can create users, and an identity provider subjects, without this account's consent.
+        let origin = record.actor.as_deref().and_then(|actor| actor.split('/').next());
         Self {
             account: record.account.clone(),
             is_refused: !record.has_effect(),
+            origin: origin.filter(|origin| *origin != record.account).unwrap_or_default().to_owned(),
             caller: caller.to_owned(),
             action: record.action.clone(),
         }
@@ -52,7 +57,8 @@ impl Usage {
         }
         let accounts = divide(&streams, budget, |stream| &stream.account);
         let kinds = accounts.into_iter().flat_map(|(streams, budget)| by_outcome(streams, budget));
-        let callers = kinds.flat_map(|(streams, budget)| divide(streams, budget, |stream| &stream.caller));
+        let origins = kinds.flat_map(|(streams, budget)| divide(streams, budget, |stream| &stream.origin));
+        let callers = origins.flat_map(|(streams, budget)| divide(streams, budget, |stream| &stream.caller));
         let actions = callers.flat_map(|(streams, budget)| divide(streams, budget, |stream| &stream.action));
         let cutoff = |(streams, budget): (&Streams, u64)| {
             let (stream, records) = streams.first()?;

@@ -95,11 +95,10 @@ pub(super) fn waiting(options: &AuditOptions) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Reads the records of one file and removes it.
-pub(super) fn take(path: &Path) -> io::Result<Vec<Record>> {
+/// Reads the records of one file.
+pub(super) fn read(path: &Path) -> io::Result<Vec<Record>> {
     let mut content = String::new();
     File::open(path)?.take(FILE_BYTES).read_to_string(&mut content)?;
     let records = content.lines().map(serde_json::from_str).collect::<Result<_, _>>()?;
-    fs::remove_file(path)?;
     Ok(records)
 }

@@ -118,6 +118,7 @@ fn is_wanted(record: &Record, wanted: &Wanted) -> bool {
         record.actor.as_deref(),
         own_actor,
     ];
-    wanted.instance.as_deref().is_none_or(|id| record.instance() == Some(id))
+    let instances = [record.instance(), record.created_instance.as_deref()];
+    wanted.instance.as_deref().is_none_or(|id| instances.contains(&Some(id)))
         && wanted.user.as_deref().is_none_or(|user| names.contains(&Some(user)))
 }

@@ -122,7 +122,8 @@ impl Record {
         let (parameters, failure) = (outcome.parameters.as_ref(), outcome.result.as_ref().err());
         let role_owner =
             parameters.filter(|_| action.product == Product::Sts && failure.is_none()).and_then(role_owner);
-        let is_creation = action.target == Target::NewInstance;
+        let is_copy = parameters.is_some_and(|parameters| parameters["NewInstance"].is_object());
+        let is_creation = action.target == Target::NewInstance || is_copy;
         let body = outcome.result.as_ref().ok().filter(|_| is_creation || role_owner.is_some());
         let body: Value = body.and_then(|body| serde_json::from_slice(body).ok()).unwrap_or_default();
         let actor =
@@ -141,7 +142,7 @@ impl Record {
             action: action.name.to_owned(),
             region: context.region.to_string(),
             source_ip: context.source_ip.to_string(),
-            decided: parameters.and_then(|parameters| context.allowed_by(parameters)),
+            decided: parameters.and_then(|parameters| context.allowed_by(parameters, failure)),
             created_instance: body["Response"]["InstanceId"].as_str().map(str::to_owned),
             dry_run: outcome.is_dry_run,
             outcome: failure.map_or(OK, |error| error.code().as_str()).to_owned(),
@@ -184,9 +185,9 @@ impl Record {
         serde_json::to_string(self).expect("a record has only string keys")
     }
 
-    /// The ID of the instance that the request named or created.
+    /// The ID of the instance that the request named, or else of the one that it created.
     pub(crate) fn instance(&self) -> Option<&str> {
-        self.created_instance.as_deref().or_else(|| self.parameter("InstanceId"))
+        self.parameter("InstanceId").or(self.created_instance.as_deref())
     }
 
     /// The value of a text parameter.

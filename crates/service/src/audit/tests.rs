@@ -145,6 +145,21 @@ fn role_sessions_of_one_actor_share_a_budget() {
 }
 
 #[test]
+fn many_outside_actors_do_not_shrink_the_share_of_own_users() {
+    for origin in ["2", "oidc/ci"] {
+        let mut usage = budget::Usage::default();
+        let own = record(0, "1", "root", "Delete", OK);
+        usage.add(&own, 400);
+        for number in 0..100 {
+            usage
+                .add(&Record { actor: Some(format!("{origin}/{number}")), ..record(1, "1", "40:a", "Flood", OK) }, 100);
+        }
+        let cutoffs = usage.cutoffs(1000);
+        assert_eq!((cutoffs.contains_key(&budget::Stream::of(&own)), cutoffs.len()), (false, 100), "{origin}");
+    }
+}
+
+#[test]
 fn old_records_expire_only_when_the_log_is_full() {
     let mut bed = Bed::new();
     bed.options.keep = SignedDuration::from_secs(1000);
@@ -358,4 +373,26 @@ async fn unwritable_log_catches_up_and_reports_its_losses() {
     assert_eq!((lost.account.as_str(), lost.records, lost.from, lost.to), ("2", 8, at(513), at(520)));
     assert_eq!(bed.page(&wanted("1", 1)).records[0].time, at(521));
     bed.assert_intact();
+}
+
+#[tokio::test]
+async fn host_record_stays_in_the_inbox_until_the_log_is_writable() {
+    let bed = Bed::new();
+    // The file is so large that no write succeeds without a rotation.
+    let large = Record { message: Some("x".repeat(20_000)), ..record(0, "3", "root", "Large", OK) };
+    Log::open(bed.options.clone()).unwrap().append(&large, at(0)).unwrap();
+    let log = AuditLog::open(bed.options.clone(), Arc::new(ManualClock::new(at(0))), || {}).unwrap();
+    let obstacle = with_suffix(&bed.file(0), "next");
+    fs::create_dir(&obstacle).unwrap();
+    let (inbox, draft) = (bed.options.path.with_extension("inbox"), with_suffix(&bed.file(0), "draft"));
+    let waiting = inbox.join("command.json");
+    fs::create_dir(&inbox).unwrap();
+    fs::write(&draft, record(1, "1", "uid:0", "key create", OK).line()).unwrap();
+    fs::rename(&draft, &waiting).unwrap();
+    log.flush().await;
+    assert_eq!((waiting.exists(), bed.count("1", "key create")), (true, 0));
+    fs::remove_dir(&obstacle).unwrap();
+    log.flush().await;
+    assert_eq!((waiting.exists(), bed.count("1", "key create")), (false, 1));
+    assert_eq!(fs::read_to_string(bed.file(0)).unwrap().matches("key create").count(), 1);
 }

@@ -1,6 +1,7 @@
 //! The one thread that writes the log, and the queue in front of it.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
+use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -71,6 +72,7 @@ impl AuditLog {
             clock,
             losses: Arc::clone(&losses),
             backlog: VecDeque::new(),
+            appended: BTreeSet::new(),
             is_synced: true,
             is_failing: false,
         };
@@ -120,6 +122,8 @@ struct Writer {
     losses: Arc<Losses>,
     /// Records whose write is retried, the oldest first.
     backlog: VecDeque<Record>,
+    /// Files of the inbox whose records are in the log, and which are still to be removed.
+    appended: BTreeSet<PathBuf>,
     is_synced: bool,
     /// Whether the last round failed. A failure is logged once, when it starts.
     is_failing: bool,
@@ -187,16 +191,32 @@ impl Writer {
         })
     }
 
-    /// A file that cannot be read stays in the inbox and does not hold up the others.
+    /// Removes a file only after its records are synced, so that neither a crash nor a full disk loses them. A file that
+    /// cannot be read stays in the inbox and does not hold up the others.
     fn take_inbox(&mut self) -> std::io::Result<()> {
         let mut result = Ok(());
         for path in inbox::waiting(&self.options)? {
-            match inbox::take(&path) {
-                Ok(records) => records.into_iter().for_each(|record| self.write(record)),
+            if self.appended.contains(&path) {
+                continue;
+            }
+            match inbox::read(&path) {
+                Ok(records) => {
+                    self.is_synced = false;
+                    for record in &records {
+                        self.log.append(record, self.clock.now())?;
+                    }
+                    self.appended.insert(path);
+                }
                 Err(error) => result = Err(std::io::Error::other(format!("{}: {error}", path.display()))),
             }
-            if !self.backlog.is_empty() {
-                break;
+        }
+        self.sync()?;
+        for path in std::mem::take(&mut self.appended) {
+            if let Err(error) = std::fs::remove_file(&path)
+                && error.kind() != std::io::ErrorKind::NotFound
+            {
+                result = Err(std::io::Error::other(format!("{}: {error}", path.display())));
+                self.appended.insert(path);
             }
         }
         result

@@ -131,8 +131,8 @@ fn guard(record: &Record) -> Option<&'static ActionInfo> {
 
 fn shown(caller: &Context, record: Record) -> EtcdAuditRecord {
     let there = in_region_of(caller, &record);
-    let is_withheld = guard(&record)
-        .is_some_and(|action| there.require_action(action, &resource(&there, &record, action.product.name())).is_err());
+    let is_withheld =
+        guard(&record).is_some_and(|action| !there.may_call(action, &resource(&there, &record, action.product.name())));
     let (instance_id, dry_run) = (record.instance().map(|id| shortened(id, 64)), Some(record.is_dry_run()));
     let mut parameters = record.parameters.filter(|_| !is_withheld).map(|parameters| parameters.to_string());
     let mut is_truncated = record.truncated;
