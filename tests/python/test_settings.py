@@ -53,6 +53,7 @@ def test_settings_are_in_force_once_the_task_is_done_and_a_change_can_be_cancell
     until_idle(api, instance, 120)
     ended = {one["TaskID"]: one["LifeState"] for one in tasks_of(api, instance)}
     assert (ended[task["TaskID"]], ended[back]) == ("failed", "done"), ended
+    assert api.extension("DescribeEtcdAuditLog", {"InstanceId": instance})["Records"][0]["Action"] == "CancelEtcdTask"
     assert len(described(api, instance)["Members"]) == 3 and described(api, instance)["Status"] == "running"
 
 

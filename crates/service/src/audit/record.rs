@@ -51,6 +51,9 @@ pub struct Record {
     /// The ID of the instance that the request created, which is not among its parameters.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) created_instance: Option<String>,
+    /// The instance of the task that the request named. It is looked up when the record is read.
+    #[serde(skip)]
+    pub(crate) task_instance: Option<String>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) dry_run: bool,
     /// `OK`, or the error code.
@@ -185,9 +188,9 @@ impl Record {
         serde_json::to_string(self).expect("a record has only string keys")
     }
 
-    /// The ID of the instance that the request named, or else of the one that it created.
+    /// The ID of the instance that the request named or created, or of the one whose task it named.
     pub(crate) fn instance(&self) -> Option<&str> {
-        self.parameter("InstanceId").or(self.created_instance.as_deref())
+        self.parameter("InstanceId").or(self.created_instance.as_deref()).or(self.task_instance.as_deref())
     }
 
     /// The value of a text parameter.

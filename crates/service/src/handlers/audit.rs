@@ -76,9 +76,10 @@ impl Handler<DescribeEtcdAuditLog> for Service {
 }
 
 impl Service {
-    /// Returns a function that adds the user's name and the created instance to the records of earlier releases.
+    /// Returns a function that adds the instance of a task that a record names. To the records of earlier releases, it also
+    /// adds the user's name and the created instance.
     fn completion(&self, account: &str) -> impl Fn(&mut Record) + Send + use<> {
-        let accounts = Arc::clone(&self.accounts);
+        let (accounts, view) = (Arc::clone(&self.accounts), Arc::clone(&self.view));
         // An instance's time of creation is that of the request that created it.
         let instances = self.view.instances_where(|instance| instance.account == account);
         let created: HashMap<_, _> = instances.iter().map(|one| (one.created_at, one.id.to_string())).collect();
@@ -89,6 +90,9 @@ impl Service {
             if record.action == "CreateEtcdInstance" && record.created_instance.is_none() && record.has_effect() {
                 record.created_instance = created.get(&record.time).cloned();
             }
+            let task = record.parameter("TaskID").and_then(|id| view.task(id));
+            record.task_instance =
+                task.filter(|task| task.account == record.account).map(|task| task.instance.to_string());
         }
     }
 }
