@@ -129,11 +129,8 @@ const EXTENSION_RESULTS: [(&str, &str); 5] = [
     ("DeleteRole", "RemainingAccessCount"),
 ];
 
-/// Structures that only those fields use.
-const EXTENSION_STRUCTURES: [&str; 1] = ["RemainingAccess"];
-
-/// Structures that only cetcd's own CAM actions use.
-const EXTENSION_STRUCTURES: [&str; 1] = ["PolicyProblem"];
+/// Structures that only those fields and cetcd's own CAM actions use.
+const EXTENSION_STRUCTURES: [&str; 2] = ["RemainingAccess", "PolicyProblem"];
 
 #[test]
 fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
@@ -397,9 +394,11 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
     for (place, field) in of_structures.chain(of_actions) {
         // What etcd keeps a value under is called a key as well.
         let private_key = field.name == "Key" && !place.contains("EtcdKey") && place != "EtcdPermission";
+        // `NeedResetPassword` is a flag.
+        let password = field.name.contains("Password") && field.name != "NeedResetPassword";
         let secret = ["SecretKey", "SecretAccessKey", "Token", "TmpSecretKey", "WebIdentityToken"]
             .contains(&field.name)
-            || field.name.contains("Password")
+            || password
             || field.name == "Ticket"
             || (place, field.name) == ("SetEtcdKey", "Content")
             || private_key;
