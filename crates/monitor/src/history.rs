@@ -201,6 +201,17 @@ mod tests {
     }
 
     #[test]
+    fn raft_index_raised_by_a_restore_is_not_a_commit_rate() {
+        let mut history = History::default();
+        let restored = 1_798_354_118_584_800_u64;
+        for (second, index) in [(10, 100), (20, restored), (30, restored + 50), (40, restored + 500_000_000)] {
+            let text = format!("etcd_server_proposals_committed_total {index}\n");
+            history.add(at(second), Reading::parse(&text), 100);
+        }
+        assert_eq!(all(&history, Metric::Commits), [(30, 5.0)]);
+    }
+
+    #[test]
     fn sizes_are_kept_to_the_kilobyte_and_the_rest_to_four_in_a_thousand() {
         let mut history = History::default();
         let text = "etcd_mvcc_db_total_size_in_bytes 1234567168\nprocess_resident_memory_bytes 123456789\n";

@@ -39,6 +39,9 @@ pub enum Metric {
     OpenFiles,
 }
 
+/// No member commits this many proposals a second. The counter is the Raft index, which also jumps at a restore.
+const IMPOSSIBLE_COMMIT_RATE: f64 = 1e6;
+
 /// How a number is made of families.
 #[derive(Debug, Clone, Copy)]
 enum Made {
@@ -165,7 +168,8 @@ impl Metric {
             Made::Rise(names) => rise(names),
             Made::Rate(names) => {
                 let seconds = now.0.duration_since(before?.0).as_secs_f64();
-                (seconds > 0.0).then_some(rise(names)? / seconds)
+                let rate = (seconds > 0.0).then_some(rise(names)? / seconds);
+                rate.filter(|rate| self != Self::Commits || *rate < IMPOSSIBLE_COMMIT_RATE)
             }
             Made::P99(name) => {
                 now.1.buckets(name)?.since(before?.1.buckets(name)?).and_then(|b| Buckets::quantile(&b, 0.99))
