@@ -15,6 +15,8 @@ os.environ["NO_PROXY"] = os.environ["no_proxy"] = "127.0.0.0/8,127.0.0.1,localho
 pytest.register_assert_rewrite("support")
 
 from support import durations, skips, thrift  # noqa: E402  (after the line above, which must come first)
+from support.bed import pod_server  # noqa: E402, F401
+from support.light_bed import kube, kube_server  # noqa: E402, F401
 from support.server import Server, version_to_test  # noqa: E402
 
 SEED = int(os.environ.get("CETCD_TEST_SEED") or random.SystemRandom().randrange(2**32))

@@ -4,37 +4,19 @@ settings and rights."""
 import json
 
 import pytest
-from support.apiserver import PROGRAMS, apiserver, kubeconfig
 from support.clients import Sdk
-from support.kubectl import CHART, KINDS
+from support.kubectl import CHART
 from support.life import creation, described, refused, wait_until_gone
+from support.light_bed import VERSION, needs_light_bed
 from support.members import health
-from support.server import Server
 from support.waiting import until
 
-pytestmark = [pytest.mark.skipif(not PROGRAMS, reason="CETCD_TEST_KUBE=$(scripts/test-env kube) names the programs"), pytest.mark.timeout(400)]
-VERSION = "v3.6.17"
+pytestmark = needs_light_bed
 
 
 @pytest.fixture(scope="module")
-def kube(version, tmp_path_factory):
-    home = tmp_path_factory.mktemp("kubernetes")
-    with apiserver(home, version, "etcd") as (kubectl, cluster):
-        kubectl.run("helm", "install", "cetcd", CHART, "-n", "cetcd", "--create-namespace", "--set", "protectMembers=true")
-        kubectl.of_service = kubeconfig(home / "service", cluster, kubectl("-n", "cetcd", "create", "token", "cetcd").strip())
-        until("pods can be made", lambda: kubectl.get("serviceaccount", "default"), 60)
-        yield kubectl
-
-
-@pytest.fixture(scope="module")
-def server(kube):
-    server = Server({"CETCD_KUBERNETES_KUBECONFIG": kube.of_service, "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}, remote=False)
-    server.config.write_text(kube.get("-n", "cetcd", "configmap", "cetcd")["data"]["cetcd.toml"])
-    try:
-        yield server.start()
-    finally:
-        server.end()
-    until("no object is left", lambda: not kube("get", KINDS, "-l", "cetcd/instance", "-o", "name"))
+def server(kube_server):
+    return kube_server
 
 
 @pytest.fixture(scope="module")

@@ -1,0 +1,35 @@
+"""A real API server without nodes, and a service with the chart's settings and permissions."""
+
+import pytest
+
+from .apiserver import PROGRAMS, apiserver, kubeconfig
+from .kubectl import CHART, KINDS
+from .server import Server
+from .waiting import until
+
+needs_light_bed = [
+    pytest.mark.skipif(not PROGRAMS, reason="CETCD_TEST_KUBE=$(scripts/test-env kube) names the programs"),
+    pytest.mark.timeout(400),
+]
+VERSION = "v3.6.17"
+
+
+@pytest.fixture(scope="module")
+def kube(version, tmp_path_factory):
+    home = tmp_path_factory.mktemp("kubernetes")
+    with apiserver(home, version, "etcd") as (kubectl, cluster):
+        kubectl.run("helm", "install", "cetcd", CHART, "-n", "cetcd", "--create-namespace", "--set", "protectMembers=true")
+        kubectl.of_service = kubeconfig(home / "service", cluster, kubectl("-n", "cetcd", "create", "token", "cetcd").strip())
+        until("pods can be made", lambda: kubectl.get("serviceaccount", "default"), 60)
+        yield kubectl
+
+
+@pytest.fixture(scope="module")
+def kube_server(kube):
+    server = Server({"CETCD_KUBERNETES_KUBECONFIG": kube.of_service, "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}, remote=False)
+    server.config.write_text(kube.get("-n", "cetcd", "configmap", "cetcd")["data"]["cetcd.toml"])
+    try:
+        yield server.start()
+    finally:
+        server.end()
+    until("no object is left", lambda: not kube("get", KINDS, "-l", "cetcd/instance", "-o", "name"))
