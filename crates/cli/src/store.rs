@@ -1,5 +1,6 @@
 //! `cetcd store`: backs up, recovers, migrates and rekeys the service's own state, on its host.
 
+mod prepare;
 mod recover;
 mod report;
 mod rotate;
@@ -54,6 +55,9 @@ pub enum Stores {
     },
     /// Replace the master key; existing backups stay readable (stop every replica first)
     RotateKey(rotate::RotateKey),
+    /// Run one step of a recovery or a migration (started by the Helm chart)
+    #[command(hide = true)]
+    Prepare(prepare::Prepare),
 }
 
 /// Runs one of them.
@@ -68,6 +72,7 @@ pub fn run(global: &Global, command: Stores) -> Result<()> {
             Stores::Migrate { to_sqlite, to } => {
                 migrate(&dir, (!to_sqlite).then(|| to.or(settings::Store::default()))).await
             }
+            Stores::Prepare(prepare) => Box::pin(prepare::run(global, prepare)).await,
             Stores::RotateKey(rotate) => rotate::run(global, rotate).await,
         }
     })

@@ -15,6 +15,7 @@
 mod agents;
 mod cache;
 mod changes;
+mod claimed;
 mod cluster;
 mod endpoints;
 mod manifests;
@@ -36,6 +37,7 @@ use cetcd_runtime::{Error, Orchestrated, Orchestrator};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
+pub use self::claimed::Claimed;
 use self::{agents::Agents, cluster::Cluster, runtime::Runtime};
 
 /// How instances are run on Kubernetes.

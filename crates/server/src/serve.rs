@@ -9,7 +9,7 @@ pub mod options;
 mod root;
 
 use std::{
-    net::SocketAddr,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -113,9 +113,11 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     // Ours until everything else is closed.
     let dir = DataDir::claim(&settings.data_dir)?;
     let _members = settings.runtime.remote()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
-    let mut state = state::open(&dir.path, &settings).await?;
+    let mut state =
+        state::open(&dir.path, &settings).await.map_err(|error| state::with_chart_advice(error, &settings))?;
     let copies = Arc::new(Copies::new(&state, &dir.path, storage(&settings, &dir.path)?).await?);
-    let is_checked = copies.check_at_start().await?;
+    let is_checked =
+        copies.check_at_start().await.map_err(|error| state::with_chart_advice(error.into(), &settings))?;
     let (base, follow_view) = open(settings, dir.path.clone(), &state).await?;
     let accounts = root::open_accounts(&base, &stop).await?;
     crate::policies::log_problems(&base.settings, base.store.as_ref()).await;
@@ -162,7 +164,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     gateway.offer_sign_in(SignIn::new(Arc::clone(&gateway.service().logins), base.settings.identity.offers()));
 
     let listen = base.settings.listen;
-    let listener = cetcd_endpoint::listen(listen)
+    let listener = listen_with_fallback(listen)
         .with_context(|| format!("cannot listen on {listen}; choose another address with --listen"))?;
     let address = listener.local_addr()?;
     let presented = Presented::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
@@ -257,6 +259,17 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     checked?;
     tracing::info!("stopped; members and endpoints keep running");
     Ok(())
+}
+
+/// `[::]` accepts IPv4 connections too. On a host without IPv6, this listens on `0.0.0.0` instead.
+fn listen_with_fallback(address: SocketAddr) -> std::io::Result<tokio::net::TcpListener> {
+    match cetcd_endpoint::listen(address) {
+        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != std::io::ErrorKind::AddrInUse => {
+            tracing::info!(%error, "IPv6 is unavailable; listening on IPv4 only");
+            cetcd_endpoint::listen((Ipv4Addr::UNSPECIFIED, address.port()).into())
+        }
+        listener => listener,
+    }
 }
 
 fn storage_probe(base: &Base, backups: &Arc<StoredBackups>) -> StorageProbe {

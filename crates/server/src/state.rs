@@ -1,6 +1,8 @@
 //! The data directory: closed to other users, worked on by one `serve` at a time, and its state opened, or refused with the
 //! way out.
 
+#[cfg(feature = "kubernetes")]
+mod kubernetes;
 pub mod members;
 pub mod shared;
 
@@ -173,21 +175,54 @@ pub async fn open(dir: &Path, settings: &Settings) -> Result<State> {
     }
     let key = settings.store.master_key.as_deref().map(MasterKey::load_given).transpose()?;
     let remembered = shared::remembered(dir)?;
-    let may_begin = require_no_earlier_store(dir, settings);
+    let may_begin = Box::pin(require_no_earlier_store(dir, settings));
     let state = if let Some(etcd) = settings.store.url.as_ref().map(|_| &settings.store).or(remembered.as_ref()) {
         shared::open(dir, etcd, key, may_begin).await?.guarded(dir).await?
     } else {
-        if key.is_some() && !dir.join(STORE_FILE).try_exists()? {
+        if Embedded::is_new(dir).map_err(|error| with_way_out(error, dir))? {
             may_begin.await?;
         }
         Embedded::open_with(dir, key.as_ref()).await.map_err(|error| with_way_out(error, dir))?.into()
     };
     migrate::require_settled(state.store.as_ref()).await?;
+    #[cfg(feature = "kubernetes")]
+    if settings.networks.uses(cetcd_core::network::RuntimeKind::Kubernetes) {
+        Box::pin(kubernetes::require_no_unknown_members(state.store.as_ref(), settings)).await?;
+    }
     Ok(state)
 }
 
+/// Adds the Helm chart's next step to an error about the store, because its commands cannot be run in a pod that crashes.
+pub fn with_chart_advice(error: anyhow::Error, settings: &Settings) -> anyhow::Error {
+    if settings.kubernetes.control_namespace.is_none() {
+        return error;
+    }
+    let is_lost = error.is::<Unusable>()
+        || matches!(error.downcast_ref(), Some(Error::Lost(_)))
+        || matches!(error.downcast_ref(), Some(cetcd_recovery::Error::Behind(_)));
+    let advice = if matches!(error.downcast_ref(), Some(Error::Migration(_))) {
+        "set store.migrateFrom to the previous store.kind"
+    } else if is_lost && settings.store.url.is_some() {
+        "empty the etcd store, then set store.recover to a name not used before"
+    } else if is_lost {
+        "set store.recover to a name not used before"
+    } else {
+        return error;
+    };
+    anyhow!("{error:#}\nWith the Helm chart, {advice}. To run a command instead, set maintenance=true.")
+}
+
+/// The SQLite store or its key is lost or damaged. The text includes the next step.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+struct Unusable(String);
+
 /// Refuses to start an empty store under a master key that opens a copy with instances in backup storage.
 async fn require_no_earlier_store(dir: &Path, settings: &Settings) -> Result<()> {
+    #[cfg(feature = "kubernetes")]
+    if settings.networks.uses(cetcd_core::network::RuntimeKind::Kubernetes) {
+        return kubernetes::require_first_installation(dir, settings).await;
+    }
     let keys: Vec<_> = settings.store.master_key.iter().cloned().chain(recover::keys_in(dir)).collect();
     if fetch::sealers(&keys).is_empty() {
         return Ok(());
@@ -287,7 +322,7 @@ fn with_way_out(error: Error, dir: &Path) -> anyhow::Error {
         Error::KeyFile { .. } => format!("Run {recover} to search for a copy of the key. {anew}"),
         _ => return error.into(),
     };
-    anyhow!("{}.\n{way_out}", error.with_causes())
+    Unusable(format!("{}.\n{way_out}", error.with_causes())).into()
 }
 
 #[cfg(test)]

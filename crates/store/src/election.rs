@@ -61,10 +61,19 @@ impl Candidate {
             return Ok(None);
         }
         migrate::require_settled(self.store.as_ref()).await?;
+        self.take(Txn::new().when(Compare::absent(migrate::UNSETTLED))).await
+    }
+
+    /// Like [`campaign`](Self::campaign), but also during a migration. It gives one process the right to fill the store.
+    pub async fn lock(&self) -> Result<Option<Epoch>> {
+        self.take(Txn::new()).await
+    }
+
+    async fn take(&self, conditions: Txn) -> Result<Option<Epoch>> {
         let incarnation = migrate::incarnation(self.store.as_ref()).await?;
         let until = (self.elapsed)() + TRUSTED;
         let lease = self.store.grant(TTL).await?;
-        let take = Txn::new().when(Compare::absent(LEADER)).when(Compare::absent(migrate::UNSETTLED));
+        let take = conditions.when(Compare::absent(LEADER));
         let outcome = self.store.txn(take.put_with_lease(LEADER, self.name.clone(), lease)).await?;
         let epoch = outcome.succeeded.then_some(Epoch { incarnation, revision: outcome.revision });
         *self.term() = epoch.map(|epoch| Term { epoch, lease, until });

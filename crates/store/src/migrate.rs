@@ -58,7 +58,9 @@ pub async fn copy(from: &dyn Store, to: &dyn Store) -> Result<usize> {
 /// Moves the records, and answers how many there are. `to` must be empty, or a store that this one once came from. No
 /// control plane may lead in `from`, which keeps its records and is not served any more.
 pub async fn migrate(from: &dyn Store, to: &dyn Store, now: Timestamp) -> Result<usize> {
-    let (present, is_same) = (to.range("").await?.entries, identity(from).await? == identity(to).await?);
+    let (mut present, is_same) = (to.range("").await?.entries, identity(from).await? == identity(to).await?);
+    // The caller may hold this key as a lock.
+    present.retain(|entry| entry.key != LEADER);
     let mark = present.iter().find(|entry| entry.key == UNSETTLED);
     let source = from.get(UNSETTLED).await?;
     let is_resumed = mark.is_some_and(|mark| mark.value == INCOMPLETE);

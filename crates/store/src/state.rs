@@ -68,6 +68,11 @@ impl State {
         Ok(Self { first_start, ..state })
     }
 
+    /// Whether [`open`](Self::open) would create a store in `dir`.
+    pub fn is_new(dir: &Path) -> Result<bool> {
+        Ok(Peek::open(&dir.join(STORE_FILE))?.is_err() && earlier_store(dir)?.is_none())
+    }
+
     /// Copies the store and its key to where [`recover`] finds them, in `dir`; answers the revision.
     pub async fn keep_copy(store: &SqliteStore, dir: &Path) -> Result<u64> {
         let copy = dir.join(recover::COPY_DIR);
@@ -144,8 +149,7 @@ fn begin_first_start(dir: &Path) -> Result<Option<PathBuf>> {
     let (store, marker) = (dir.join(STORE_FILE), dir.join(FIRST_START_FILE));
     let has_begun = exists(&marker)?;
     let Err(state) = Peek::open(&store)? else { return Ok(has_begun.then_some(marker)) };
-    // What a first start makes itself is no evidence while it goes on; members come only after it.
-    let evidence = if has_begun { leftovers::member(dir)? } else { leftovers::first(dir)? };
+    let evidence = earlier_store(dir)?;
     if evidence.is_some() {
         return Err(missing(dir, state, evidence));
     }
@@ -156,6 +160,11 @@ fn begin_first_start(dir: &Path) -> Result<Option<PathBuf>> {
         source,
     })?;
     Ok(Some(marker))
+}
+
+/// A file that shows that `dir` once had a store. Files of an unfinished first start do not count, and members come after it.
+fn earlier_store(dir: &Path) -> Result<Option<PathBuf>> {
+    if exists(&dir.join(FIRST_START_FILE))? { leftovers::member(dir) } else { leftovers::first(dir) }
 }
 
 fn missing(dir: &Path, state: &'static str, evidence: Option<PathBuf>) -> Error {

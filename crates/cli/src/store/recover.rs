@@ -87,7 +87,28 @@ pub(super) async fn restore(global: &Global, Restore { file, key, config }: Rest
     report(&dir.path, stored.is_ok().then_some(recovery.storage.as_ref())).await
 }
 
+/// A recovery that the Helm chart's value `store.recover` asks for.
+pub(super) struct Request<'a> {
+    pub config: Option<&'a Path>,
+    /// The file with the master key.
+    pub key: &'a Path,
+    /// The key that a store has once this request has been handled.
+    pub record: &'a str,
+}
+
 pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
+    recover_once(global, options, None).await.map(drop)
+}
+
+/// Recovers the store, and never starts an empty one. Returns `false`, with nothing changed, if the request was handled before.
+pub(super) async fn on_request(global: &Global, request: &Request<'_>) -> Result<bool> {
+    let (config, key) = (request.config.map(Path::to_owned), Some(request.key.to_owned()));
+    let options = Recover { files: Vec::new(), config, key, keep_current: false, empty: false };
+    recover_once(global, options, Some(request.record)).await
+}
+
+/// Returns `false` if the newest copy has the key `request`.
+async fn recover_once(global: &Global, options: Recover, request: Option<&str>) -> Result<bool> {
     let dir = DataDir::claim(&global.data_dir())?;
     if let Some(key) = &options.key {
         MasterKey::load_given(key)?;
@@ -100,14 +121,14 @@ pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
         inform!("warning: {error:#}");
     }
     if options.keep_current {
-        return recovery.keep_current().await;
+        return recovery.keep_current().await.map(|()| true);
     }
     if options.files.is_empty() && recovery.is_intact().await? {
         inform!(
             "there is nothing to recover: the store in {} is intact and its master key is present",
             dir.path.display()
         );
-        return Ok(());
+        return Ok(true);
     }
     let etcd = shared::remembered(&dir.path)?;
     if let Some(etcd) = etcd.as_ref().filter(|_| options.files.is_empty()) {
@@ -142,9 +163,20 @@ pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
     files.extend(fetched.files.iter().map(|(_, file)| file.clone()));
     let sources = recovery.search(&files);
     let Some(source) = sources.first() else {
+        ensure!(
+            request.is_none(),
+            "{} has {} copies of a store, and none that the master key decrypts. Nothing was changed. Check the \
+             values backup.url and masterKeySecret. If no copy is left, unset store.recover",
+            recovery.location()?,
+            fetched.listed.len()
+        );
         recovery.start_empty(&fetched.listed, options.empty).await?;
-        return report(&dir.path, storage).await;
+        return report(&dir.path, storage).await.map(|()| true);
     };
+    if request.map_or(Ok(false), |key| source.contains(key))? {
+        inform!("Nothing was recovered: this value of store.recover has already been used. Set it to a new name.");
+        return Ok(false);
+    }
     let name = |source: &Source| match fetched.files.iter().find(|(_, file)| *file == source.store) {
         Some((copy, _)) => format!("{} of {}", copy.name, copy.modified_at.strftime("%Y-%m-%d %H:%M:%S UTC")),
         None => source.store.display().to_string(),
@@ -165,7 +197,7 @@ pub(super) async fn recover(global: &Global, options: Recover) -> Result<()> {
     }
     copies::put_audit_logs(&dir.path, &audit_logs)?;
     recovery.put_in_place(Some(source), None, newest_incarnation(source, &sources, &fetched.listed)).await?;
-    report(&dir.path, storage).await
+    report(&dir.path, storage).await.map(|()| true)
 }
 
 /// The highest incarnation that the store of `source` is known to have had.

@@ -17,6 +17,8 @@ use serde::{Deserialize, Deserializer, de::Error};
 pub struct Kubernetes {
     /// How the API server is reached; by the pod's service account, or as `kubectl` does, where absent.
     pub kubeconfig: Option<PathBuf>,
+    /// The code from a refused start. It allows an empty store beside the claims and copies that the refusal listed.
+    pub start_empty: Option<String>,
     /// The image of cetcd that agents are copied from.
     pub agent_image: String,
     /// The image of each version on offer.
@@ -38,6 +40,7 @@ impl Default for Kubernetes {
     fn default() -> Self {
         Self {
             kubeconfig: None,
+            start_empty: None,
             agent_image: String::new(),
             images: BTreeMap::new(),
             replace_after: SignedDuration::from_mins(5),

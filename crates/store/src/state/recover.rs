@@ -41,6 +41,13 @@ pub struct Source {
     pub modified: Option<SystemTime>,
 }
 
+impl Source {
+    /// Whether the copy has a record at `key`.
+    pub fn contains(&self, key: &str) -> Result<bool> {
+        Peek::open(&self.store)?.map_or(Ok(false), |peek| Ok(peek.get(key)?.is_some()))
+    }
+}
+
 /// Orders the copies of one store, whichever backends it has lived in. Later fields decide only if earlier ones are equal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
