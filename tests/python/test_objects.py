@@ -33,10 +33,10 @@ def until_reported(server, instance, words):
 def test_the_chart_is_valid_with_every_option(kube):
     replicas = ["--set", "store.kind=etcd,backup.url=s3://backups/cetcd,backup.secret=s3,labelledClients=true"]
     kube.run("helm", "lint", "--strict", CHART, *replicas, "--set", "monitoring.enabled=true")
-    for store in ([], ["--set", "store.url=etcd://a:2379,store.tlsSecret=a,masterKeySecret=b,tlsSecret=c"]):
+    for store in (["--dry-run=server"], ["--set", "store.url=etcd://a:2379,store.tlsSecret=a,masterKeySecret=b,tlsSecret=c"]):
         rendered = kube.run("helm", "template", "other", CHART, "-n", "etcd", *replicas, *store)
         kube("apply", "--dry-run=server", "--warnings-as-errors", "-f", "-", stdin=rendered)
-    assert "needs backup.url" in kube.run("helm", "template", CHART, "--set", "store.kind=etcd", code=1)
+    assert "needs backup.url" in kube.run("helm", "template", CHART, "--set", "store.kind=etcd,masterKeySecret=b,tlsSecret=c", code=1)
 
 
 def test_an_upgrade_of_the_chart_keeps_its_keys(kube):

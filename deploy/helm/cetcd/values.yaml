@@ -54,6 +54,28 @@ store:
   # The size and storage class of the store's PVCs.
   size: 10Gi
   storageClass: ""
+  # The access mode of the store's PVCs. If empty, an existing PVC keeps its mode, and a new one is ReadWriteOncePod, or
+  # ReadWriteOnce before Kubernetes 1.32. With Argo CD, set ReadWriteOnce yourself for a new installation before 1.32.
+  accessMode: ""
+  # Secrets with ca.crt, tls.crt and tls.key for the chart's etcd pods, each from its own CA. If empty, the chart generates
+  # them. The certificates must cover *.RELEASE-store.NAMESPACE.svc, and allow both server and client authentication.
+  clientSecret: ""
+  peerSecret: ""
+  # The resources of each of the chart's etcd pods.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  # Options for those pods. Each key replaces the same key of `controlPlane`.
+  pods: {}
+  # The next three values take effect once, and can stay set. See docs/guides/kubernetes.md.
+  # Recover a lost store from its newest copy in backup storage. Use a new name for each recovery, such as the date.
+  recover: ""
+  # When you change `kind`, set this to the previous kind to move the records.
+  migrateFrom: ""
+  # Start with an empty store although members or copies of an earlier one exist. The log of the refused start gives the code.
+  startEmpty: ""
+
+# Stop the service but keep one pod, in which you can run commands such as `cetcd store rotate-key` with `kubectl exec`.
+maintenance: false
 
 backup:
   # Where backups are stored: s3://BUCKET/PREFIX?… or cos://BUCKET/PREFIX?…
@@ -62,8 +84,8 @@ backup:
   # A Secret with CETCD_BACKUP_ACCESS_KEY_ID and CETCD_BACKUP_SECRET_ACCESS_KEY.
   secret: ""
 
-# The chart generates the next two Secrets unless you name your own. Name your own if the chart is rendered without
-# access to the cluster, as Argo CD does.
+# The chart generates the next two Secrets unless you name your own. You must name your own if the chart is rendered
+# without access to the cluster, as Argo CD does.
 # A Secret with master.key, which is 32 random bytes. Keep a copy elsewhere. Backups cannot be read without it.
 masterKeySecret: ""
 # A Secret with ca.crt, tls.crt and tls.key for the API. The certificate must cover RELEASE.NAMESPACE.svc and localhost.
@@ -71,12 +93,29 @@ tlsSecret: ""
 
 # More cetcd settings, as TOML. See docs/settings.md.
 settings: ""
-# The resources of each cetcd pod.
+# The resources of each cetcd container, including init containers and the migration Job. Under a ResourceQuota on limits,
+# add `limits` here and in `store.resources`.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 
+# Options for the chart's own pods: cetcd, the store's etcd pods and the migration Job.
+controlPlane:
+  tolerations: []
+  nodeSelector: {}
+  affinity: {}
+  priorityClassName: ""
+  # Example: [{name: registry}]
+  imagePullSecrets: []
+  labels: {}
+  annotations: {}
+  # A numeric user ID, or `platform` to let OpenShift assign one. With `auto`, existing pods keep their user, and a new
+  # installation uses `platform` on OpenShift and 65532 elsewhere. Do not change it later: the store's files keep their owner.
+  podUser: auto
+
 monitoring:
-  # Create a ServiceMonitor for cetcd and a PodMonitor for the members. Requires the Prometheus Operator.
+  # Create a ServiceMonitor and alerts for cetcd, and a PodMonitor for the members. Requires the Prometheus Operator.
   enabled: false
+  # Labels for these objects, if your Prometheus selects them by label.
+  labels: {}
   # The namespace of your Prometheus. Network policies allow it to scrape the members.
   namespace: monitoring

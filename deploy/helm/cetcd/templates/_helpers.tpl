@@ -4,7 +4,7 @@
 
 {{- define "cetcd.storeLabels" }}{app.kubernetes.io/name: cetcd-store, app.kubernetes.io/instance: {{ .Release.Name }}}{{ end }}
 
-{{- define "cetcd.hasOwnEtcd" }}{{ if and (eq .Values.store.kind "etcd") (not .Values.store.url) }}yes{{ end }}{{ end }}
+{{- define "cetcd.hasOwnEtcd" }}{{ if and (has "etcd" (list .Values.store.kind .Values.store.migrateFrom)) (not .Values.store.url) }}yes{{ end }}{{ end }}
 
 {{- define "cetcd.tlsSecret" }}{{ .Values.tlsSecret | default (printf "%s-tls" .Release.Name) }}{{ end }}
 
@@ -13,16 +13,9 @@
 {{- $all := list }}{{ range .Values.networks }}{{ $all = append $all .namespace }}{{ end }}{{ $all | uniq | toJson }}
 {{- end }}
 
-{{- /* What the Pod Security Standard `restricted` asks of a pod, and of a container. */}}
-{{- define "cetcd.podSecurity" -}}
-{runAsNonRoot: true, runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch, seccompProfile: {type: RuntimeDefault}}
-{{- end }}
+{{- /* What the Pod Security Standard `restricted` asks of a container. */}}
 {{- define "cetcd.containerSecurity" -}}
 {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}}
-{{- end }}
-
-{{- define "cetcd.claim" -}}
-{accessModes: [ReadWriteOncePod], resources: {requests: {storage: {{ .Values.store.size }}}}{{ with .Values.store.storageClass }}, storageClassName: {{ . }}{{ end }}}
 {{- end }}
 
 {{- /* A Secret with a certificate of an authority of its own, made once. Takes the root, a name, and DNS names. */}}
@@ -45,6 +38,9 @@ data: {{ dict "ca.crt" (b64enc $ca.Cert) "tls.crt" (b64enc $leaf.Cert) "tls.key"
 {{ .Values.settings }}
 [kubernetes]
 agent_image = {{ include "cetcd.image" . | quote }}
+{{- with .Values.store.startEmpty }}
+start_empty = {{ quote . }}
+{{- end }}
 replace_after = {{ .Values.replaceAfter | quote }}
 control_namespace = {{ .Release.Namespace | quote }}
 labelled_clients = {{ .Values.labelledClients }}

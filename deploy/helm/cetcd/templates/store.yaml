@@ -1,6 +1,9 @@
 {{- if include "cetcd.hasOwnEtcd" . }}
 {{- $name := printf "%s-store" .Release.Name }}{{ $namespace := .Release.Namespace }}{{ $labels := include "cetcd.storeLabels" . }}
 {{- $domain := printf "%s.%s.svc" $name $namespace }}
+{{- $options := deepCopy (.Values.controlPlane | default dict) }}
+{{- range $key, $value := .Values.store.pods }}{{ $_ := set $options $key $value }}{{ end }}
+{{- $claims := dig "spec" "volumeClaimTemplates" (list dict) (lookup "apps/v1" "StatefulSet" $namespace $name) }}
 # The metadata store. The service does not manage it: it could not heal what it stands on.
 apiVersion: apps/v1
 kind: StatefulSet
@@ -11,11 +14,10 @@ spec:
   podManagementPolicy: Parallel
   selector: {matchLabels: {{ $labels }}}
   template:
-    metadata: {labels: {{ $labels }}}
+    metadata: {{ include "cetcd.controlPlaneMetadata" (list $options $labels dict) }}
     spec:
-      enableServiceLinks: false
       automountServiceAccountToken: false
-      securityContext: {{ include "cetcd.podSecurity" . }}
+      {{- include "cetcd.controlPlanePod" (list . $options) | nindent 6 }}
       topologySpreadConstraints:
         - {maxSkew: 1, topologyKey: kubernetes.io/hostname, whenUnsatisfiable: DoNotSchedule, nodeTaintsPolicy: Honor, labelSelector: {matchLabels: {{ $labels }}}}
       containers:
@@ -26,6 +28,7 @@ spec:
             - etcd
             - --name=$(POD)
             - --data-dir=/data/etcd
+            # Go listens on both IPv4 and IPv6 for 0.0.0.0, and on IPv4 alone if IPv6 is disabled.
             - --listen-client-urls=https://0.0.0.0:2379
             - --listen-peer-urls=https://0.0.0.0:2380
             - --listen-metrics-urls=http://0.0.0.0:2381
@@ -43,16 +46,16 @@ spec:
             - --peer-trusted-ca-file=/peer/ca.crt
             - --peer-cert-file=/peer/tls.crt
             - --peer-key-file=/peer/tls.key
-          resources: {requests: {cpu: 100m, memory: 256Mi}}
+          resources: {{ .Values.store.resources | default (dict "requests" (dict "cpu" "100m" "memory" "256Mi")) | toJson }}
           securityContext: {{ include "cetcd.containerSecurity" . }}
           readinessProbe: {httpGet: {path: /readyz, port: 2381}, periodSeconds: 2, timeoutSeconds: 3}
           volumeMounts: [{name: data, mountPath: /data}, {name: client, mountPath: /client}, {name: peer, mountPath: /peer}]
       volumes:
-        - {name: client, secret: {secretName: {{ $name }}-client, defaultMode: 0440}}
-        - {name: peer, secret: {secretName: {{ $name }}-peer, defaultMode: 0440}}
+        - {name: client, secret: {secretName: {{ include "cetcd.storeClientSecret" . }}, defaultMode: 0440}}
+        - {name: peer, secret: {secretName: {{ include "cetcd.storePeerSecret" . }}, defaultMode: 0440}}
   volumeClaimTemplates:
     - metadata: {name: data}
-      spec: {{ include "cetcd.claim" . }}
+      spec: {{ include "cetcd.claim" (list . (first $claims).spec) }}
 ---
 apiVersion: v1
 kind: Service
@@ -75,8 +78,11 @@ spec:
   podSelector: {matchLabels: {{ $labels }}}
   ingress:
     - {ports: [{port: 2379}], from: [{podSelector: {matchLabels: {{ include "cetcd.labels" . }}}}]}
+    - {ports: [{port: 2379}], from: [{podSelector: {matchLabels: {{ include "cetcd.migrationLabels" . }}}}]}
     - {ports: [{port: 2379}, {port: 2380}], from: [{podSelector: {matchLabels: {{ $labels }}}}]}
 {{- range list "client" "peer" }}
+{{- if not (get $.Values.store (printf "%sSecret" .)) }}
 {{- include "cetcd.certificate" (list $ (printf "%s-%s" $name .) (list (printf "*.%s" $domain) "localhost")) }}
+{{- end }}
 {{- end }}
 {{- end }}

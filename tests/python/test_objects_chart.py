@@ -1,0 +1,264 @@
+"""What the chart renders with and without access to a cluster, and what an upgrade keeps."""
+
+import json
+import re
+import shutil
+import subprocess
+
+import pytest
+from support.kubectl import CHART
+from support.light_bed import needs_light_bed
+from support.prometheus import programs
+
+pytestmark = needs_light_bed
+OWN_SECRETS = {"masterKeySecret": "key", "tlsSecret": "api"}
+ETCD = {"kind": "etcd", "clientSecret": "client", "peerSecret": "peer"}
+BUCKET = {"backup": {"url": "s3://backups/cetcd"}}
+# Renders the Deployment with init containers, the store and the Job.
+EVERY_POD = {**OWN_SECRETS, **BUCKET, "store": {**ETCD, "migrateFrom": "sqlite", "recover": "first"}}
+OPTIONS = {
+    "tolerations": [{"key": "dedicated", "operator": "Exists"}],
+    "nodeSelector": {"pool": "infra"},
+    "priorityClassName": "critical",
+    "affinity": {
+        "nodeAffinity": {
+            "preferredDuringSchedulingIgnoredDuringExecution": [
+                {"weight": 1, "preference": {"matchExpressions": [{"key": "fast", "operator": "Exists"}]}}
+            ]
+        }
+    },
+    "imagePullSecrets": [{"name": "registry"}],
+}
+# The defaults of the first release, which `helm upgrade --reuse-values` uses in place of today's.
+FIRST_DEFAULTS = {
+    "registry": "localhost",
+    "image": "",
+    "etcd": {"versions": ["v3.5.30", "v3.6.17"], "images": {}},
+    "networks": [
+        {
+            "id": "vpc-abcd1234",
+            "namespace": "etcd",
+            "storageClass": "",
+            "endpoint": "service",
+            "subnets": [{"id": "subnet-abcd1234", "zone": 1}],
+        }
+    ],
+    "createNamespaces": True,
+    "replaceAfter": "5m",
+    "readNodes": True,
+    "customResources": True,
+    "labelledClients": False,
+    "protectMembers": False,
+    "store": {
+        "kind": "sqlite",
+        "replicas": 3,
+        "url": "",
+        "tlsSecret": "",
+        "version": "v3.6.17",
+        "joining": False,
+        "size": "10Gi",
+        "storageClass": "",
+    },
+    "backup": {"url": "", "secret": ""},
+    "masterKeySecret": "",
+    "tlsSecret": "",
+    "settings": "",
+    "resources": {"requests": {"cpu": "100m", "memory": "256Mi"}},
+    "monitoring": {"enabled": False, "namespace": "monitoring"},
+}
+
+
+def render(kube, values, *flags, chart=CHART, code=0):
+    return kube.run(
+        "helm",
+        "template",
+        "other",
+        chart,
+        "-n",
+        "default",
+        "--set=createNamespaces=false",
+        "-f",
+        "-",
+        *flags,
+        stdin=json.dumps(values),
+        code=code,
+    )
+
+
+def objects(kube, rendered, *kinds):
+    text = kube("annotate", "--local", "--namespace=", "-f", "-", "unused-", "-o", "json", stdin=rendered)
+    found = json.loads("[" + text.replace("\n}\n{", "\n},\n{") + "]")
+    return [one for part in found for one in part.get("items", [part]) if one["kind"] in kinds]
+
+
+def pods(kube, rendered):
+    return {one["kind"]: one["spec"]["template"] for one in objects(kube, rendered, "Deployment", "StatefulSet", "Job")}
+
+
+def access_modes(kube, rendered):
+    claims = objects(kube, rendered, "PersistentVolumeClaim", "StatefulSet")
+    return {mode for one in claims for mode in one["spec"].get("volumeClaimTemplates", [one])[0]["spec"]["accessModes"]}
+
+
+@pytest.mark.parametrize(
+    ("values", "missing"),
+    [
+        ({}, ["masterKeySecret", "tlsSecret"]),
+        ({"masterKeySecret": "key"}, ["tlsSecret"]),
+        ({**OWN_SECRETS, **BUCKET, "store": {"kind": "etcd"}}, ["store.clientSecret", "store.peerSecret"]),
+        ({**OWN_SECRETS, "store": {"migrateFrom": "etcd", "clientSecret": "client"}}, ["store.peerSecret"]),
+    ],
+)
+def test_rendering_without_a_cluster_names_the_missing_secrets(kube, values, missing):
+    assert re.findall(r"^  ([\w.]+): ", render(kube, values, code=1), re.MULTILINE) == missing
+
+
+@pytest.mark.parametrize("values", [OWN_SECRETS, EVERY_POD, {**OWN_SECRETS, **BUCKET, "store": {"kind": "etcd", "url": "etcd://a:2379"}}])
+def test_rendering_twice_gives_the_same_output(kube, values):
+    rendered = render(kube, values)
+    assert rendered == render(kube, values) and not objects(kube, rendered, "Secret")
+
+
+@pytest.mark.parametrize(
+    ("values", "typo"),
+    [
+        ({"protectMember": True}, "protectMember"),
+        ({"store": {"knid": "etcd"}}, "knid"),
+        ({"store": {"startEmpty": "true"}}, "startEmpty"),
+        ({"members": {"toleration": []}}, "toleration"),
+        ({"resources": {"limit": {"cpu": 1}}}, "limit"),
+        (
+            {"networks": [{"id": "vpc-abcd1234", "namespace": "etcd", "subnets": [{"id": "subnet-abcd1234", "zone": 1, "nodezone": "a"}]}]},
+            "nodezone",
+        ),
+    ],
+)
+def test_the_schema_refuses_typos(kube, values, typo):
+    refusal = render(kube, {**OWN_SECRETS, **values}, code=1)
+    assert "schema" in refusal and typo in refusal
+
+
+def test_the_schema_accepts_options_for_members(kube):
+    members = OPTIONS | {"labels": {"team": "a"}, "annotations": {"note": "b"}, "podUser": "platform"}
+    network = FIRST_DEFAULTS["networks"][0] | {"members": members, "nodePorts": True}
+    assert pods(kube, render(kube, OWN_SECRETS | {"members": members, "networks": [network], "resourceNamespaces": ["shop"]}))
+
+
+def test_values_of_the_first_release_still_render(kube, tmp_path):
+    chart = shutil.copytree(CHART, tmp_path / "cetcd")
+    (chart / "values.yaml").write_text(json.dumps(FIRST_DEFAULTS))
+    loose = {
+        "global": {"team": "a"},
+        "labelledClients": "true",
+        "monitoring": {"enabled": True},
+        **BUCKET,
+        "store": ETCD | {"replicas": "2"},
+    }
+    for values in ({}, loose, EVERY_POD, {"maintenance": True}):
+        template = pods(kube, render(kube, OWN_SECRETS | values, chart=chart))["Deployment"]
+        assert template["spec"]["securityContext"]["runAsUser"] == 65532
+
+
+def test_options_and_limits_reach_every_pod_of_the_chart(kube):
+    limits = {"limits": {"cpu": "1", "memory": "1Gi"}}
+    metadata = {"labels": {"team": "a", "app.kubernetes.io/instance": "ignored"}, "annotations": {"note": "b"}}
+    store = {**EVERY_POD["store"], "resources": limits, "pods": {"nodeSelector": {"disk": "ssd"}}}
+    rendered = render(kube, {**EVERY_POD, "store": store, "resources": limits, "controlPlane": OPTIONS | metadata})
+    kube.run("kubectl", "apply", "--dry-run=server", "-f", "-", stdin=rendered)
+    found = pods(kube, rendered)
+    assert "--listen=[::]:8379" in found["Deployment"]["spec"]["containers"][0]["args"]
+    assert len(found) == 3 and len(found["Deployment"]["spec"]["initContainers"]) == 2
+    for kind, pod in found.items():
+        assert {name: pod["spec"][name] for name in OPTIONS} == OPTIONS | (store["pods"] if kind == "StatefulSet" else {})
+        labels, annotations = pod["metadata"]["labels"], pod["metadata"]["annotations"]
+        assert (labels["team"], labels["app.kubernetes.io/instance"], annotations["note"]) == ("a", "other", "b")
+        for container in pod["spec"]["containers"] + pod["spec"].get("initContainers", []):
+            assert container["resources"]["limits"] == limits["limits"]
+
+
+@pytest.mark.parametrize(
+    ("user", "flags", "expected"),
+    [
+        ("auto", [], 65532),
+        ("auto", ["--api-versions=security.openshift.io/v1"], None),
+        ("platform", [], None),
+        (1000680000, [], 1000680000),
+    ],
+)
+def test_the_pod_user_follows_the_value_and_the_platform(kube, user, flags, expected):
+    found = pods(kube, render(kube, {**EVERY_POD, "controlPlane": {"podUser": user}}, *flags)).values()
+    assert {pod["spec"]["securityContext"].get(field) for pod in found for field in ("runAsUser", "runAsGroup", "fsGroup")} == {expected}
+
+
+def test_new_claims_are_read_write_once_before_kubernetes_1_32(kube, tmp_path):
+    # With access to a cluster, Helm ignores --kube-version.
+    chart = shutil.copytree(CHART, tmp_path / "cetcd")
+    helpers = chart / "templates/_control-plane.tpl"
+    helpers.write_text(helpers.read_text().replace("$root.Capabilities.KubeVersion.Version", '"v1.31.4-eks-1"'))
+    assert access_modes(kube, render(kube, EVERY_POD, "--dry-run=server", chart=chart)) == {"ReadWriteOnce"}
+    assert access_modes(kube, render(kube, EVERY_POD, "--dry-run=server")) == {"ReadWriteOncePod"}
+    # Under Argo CD, the claims may exist already.
+    assert access_modes(kube, render(kube, EVERY_POD, "--kube-version=1.31.4")) == {"ReadWriteOncePod"}
+
+
+def test_an_upgrade_keeps_secrets_access_modes_and_the_user(kube):
+    def helm(verb, values):
+        kube.run(
+            "helm", verb, "kept", CHART, "-n", "kept", "--create-namespace", "--set", f"createNamespaces=false,backup.url=s3://b,{values}"
+        )
+        secrets = kube.get("-n", "kept", "secrets", "--field-selector=type!=helm.sh/release.v1")["items"]
+        return {secret["metadata"]["name"]: secret["data"] for secret in secrets}
+
+    before = helm("install", "store.kind=etcd,store.migrateFrom=sqlite,store.accessMode=ReadWriteOnce,controlPlane.podUser=4711")
+    assert len(before) == 4 and helm("upgrade", "store.kind=etcd,store.migrateFrom=sqlite,resources.requests.cpu=1") == before
+    assert helm("upgrade", "store.migrateFrom=etcd") == before
+    installed = kube.run("helm", "get", "manifest", "kept", "-n", "kept")
+    assert access_modes(kube, installed) == {"ReadWriteOnce"}
+    assert {pod["spec"]["securityContext"]["runAsUser"] for pod in pods(kube, installed).values()} == {4711}
+
+
+def test_the_notes_warn_if_backups_share_the_claim(kube):
+    notes = lambda *flags: kube.run(
+        "helm", "install", "other", CHART, "-n", "default", "--dry-run=server", "--set=createNamespaces=false", *flags
+    )
+    assert "same volume as the metadata store" in notes()
+    assert "same volume as the metadata store" not in notes("--set=backup.url=s3://backups/cetcd")
+
+
+@pytest.mark.parametrize(
+    ("alert", "series"),
+    [
+        ("CetcdControlPlaneDown", {"up": "1x10 stale _x19 1x30"}),
+        ("CetcdControlPlaneStale", {"cetcd_leader": "1x10 0x20 1x30"}),
+        ("CetcdControlPlaneStale", {"cetcd_store_writable": "1x10 0x20 1x30"}),
+        (
+            "CetcdControlPlaneStale",
+            {"cetcd_controller_reconciliations_total": "0+30x10 300x20 330+30x30", "cetcd_controller_instances": "1x60"},
+        ),
+    ],
+)
+def test_control_plane_alerts_fire_and_resolve(kube, tmp_path, alert, series):
+    (rule,) = objects(kube, render(kube, {**OWN_SECRETS, "monitoring": {"enabled": True}}), "PrometheusRule")
+    (tmp_path / "rules.json").write_text(json.dumps(rule["spec"]))
+    firing = f'count(ALERTS{{alertname="{alert}",alertstate="firing"}}) or vector(0)'
+    (tmp_path / "tests.json").write_text(
+        json.dumps(
+            {
+                "rule_files": ["rules.json"],
+                "tests": [
+                    {
+                        "interval": "1m",
+                        "input_series": [
+                            {"series": f'{name}{{job="other",namespace="default"}}', "values": values} for name, values in series.items()
+                        ],
+                        "promql_expr_test": [
+                            {"expr": firing, "eval_time": time, "exp_samples": [{"labels": "{}", "value": value}]}
+                            for time, value in (("9m", 0), ("25m", 1), ("40m", 0))
+                        ],
+                    }
+                ],
+            }
+        )
+    )
+    done = subprocess.run([f"{programs()}/promtool", "test", "rules", tmp_path / "tests.json"], capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
