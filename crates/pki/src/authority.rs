@@ -13,9 +13,10 @@ use rcgen::{
 };
 use zeroize::Zeroizing;
 
-use crate::inspect::with_certificate;
+use crate::der::{self, CERTIFICATE_ISSUER, CERTIFICATE_SUBJECT, LIST_ISSUER};
+use crate::inspect::{key_id, with_certificate};
 use crate::names::{check_common_name, check_dns_name};
-use crate::{Error, Info, LEAF_LIFE, Result, inspect};
+use crate::{Error, Info, LEAF_LIFE, Result, first_forbidden_name, inspect};
 
 /// Certificates start this long before they are issued, for clocks that are behind ours, be it by a time zone; shorter
 /// where that would be more than a tenth of their life, of which two thirds are to be left after their issue.
@@ -29,6 +30,10 @@ const LAST_SECOND: i64 = 253_370_764_799;
 pub struct Authority {
     issuer: Issuer<'static, KeyPair>,
     cert_pem: String,
+    /// The subject, in DER.
+    name: Vec<u8>,
+    /// The subject key identifier, if the certificate has one.
+    key_id: Option<Vec<u8>>,
     info: Info,
 }
 
@@ -135,9 +140,27 @@ impl Authority {
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
         params.use_authority_key_identifier_extension = false;
-        let cert_pem = params.self_signed(&key)?.pem();
-        let info = inspect(&cert_pem)?;
-        Ok(Self { issuer: Issuer::new(params, key), cert_pem, info })
+        Self::of(params.self_signed(&key)?.pem(), key)
+    }
+
+    fn of(cert_pem: String, key: KeyPair) -> Result<Self> {
+        let (name, key_id) = with_certificate(&cert_pem, |certificate| {
+            Ok((certificate.subject().as_raw().to_vec(), key_id(certificate).map(<[u8]>::to_vec)))
+        })?;
+        // The name is filled in after signing. Key usages are left out: rcgen would refuse a revocation list without cRLSign,
+        // which cert-manager's CAs lack and etcd does not check.
+        let mut params = CertificateParams::default();
+        params.key_identifier_method = key_id_method(key_id.as_deref());
+        Ok(Self { issuer: Issuer::new(params, key), info: inspect(&cert_pem)?, cert_pem, name, key_id })
+    }
+
+    /// Signs a certificate for `key` and returns it in PEM. `subject`, in DER, replaces the subject in `params`.
+    fn sign(&self, mut params: CertificateParams, key: &KeyPair, subject: Option<&[u8]>) -> Result<String> {
+        params.use_authority_key_identifier_extension = self.key_id.is_some();
+        let mut names = vec![(CERTIFICATE_ISSUER, self.name.as_slice())];
+        names.extend(subject.map(|subject| (CERTIFICATE_SUBJECT, subject)));
+        let draft = params.signed_by(key, &self.issuer)?;
+        Ok(der::certificate_pem(&der::with_names(draft.der(), &names, self.issuer.key())?))
     }
 
     /// A certificate for `next`, PEM, by which clients that trust only this authority verify what `next` issues. None where
@@ -151,22 +174,22 @@ impl Authority {
             return Ok(None);
         }
         let mut params = params(now, self.info.not_after.min(next.info.not_after));
-        params.distinguished_name.push(DnType::CommonName, next.info.common_name.as_deref().unwrap_or_default());
+        params.key_identifier_method = key_id_method(next.key_id.as_deref());
         params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
         params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
-        params.use_authority_key_identifier_extension = true;
-        Ok(Some(params.signed_by(next.issuer.key(), &self.issuer)?.pem()))
+        self.sign(params, next.issuer.key(), Some(&next.name)).map(Some)
     }
 
     /// The authority of a certificate and its PKCS#8 key, as [`Authority::cert_pem`] and
     /// [`Authority::key_pem`] gave them. Of several certificates in `cert_pem` it is the first.
+    /// The others are its issuers, whose name constraints apply too.
     pub fn from_pem(cert_pem: &str, key_pem: &str) -> Result<Self> {
         let key = read_key("authority's key", key_pem)?;
-        let (may_sign, public_key, der) = with_certificate(cert_pem, |certificate| {
+        let (may_sign, public_key) = with_certificate(cert_pem, |certificate| {
             let usage = certificate.key_usage().ok().flatten();
             let may_sign = certificate.is_ca() && usage.is_none_or(|usage| usage.value.key_cert_sign());
             let public_key = certificate.public_key().subject_public_key.data.to_vec();
-            Ok((may_sign, public_key, certificate.as_raw().to_vec()))
+            Ok((may_sign, public_key))
         })?;
         if !may_sign {
             return Err(Error::NotAnAuthority);
@@ -174,11 +197,7 @@ impl Authority {
         if public_key != key.public_key_raw() {
             return Err(Error::KeyMismatch);
         }
-        Ok(Self {
-            issuer: Issuer::from_ca_cert_der(&der.into(), key)?,
-            cert_pem: cert_pem.to_owned(),
-            info: inspect(cert_pem)?,
-        })
+        Self::of(cert_pem.to_owned(), key)
     }
 
     /// The certificate that clients and members trust.
@@ -229,7 +248,8 @@ impl Authority {
     /// The list, in DER, of certificates that are revoked from `now` on, by their serial numbers as [`Info::serial`] writes them.
     /// `number` is that of the list: greater than the one before.
     pub fn revoke(&self, serials: &[String], number: u64, now: Timestamp) -> Result<Vec<u8>> {
-        let valid = params(now, self.info.not_after);
+        // Revocation must also work while a user's CA has expired and awaits its renewal.
+        let valid = params(now, self.info.not_after.max(end(now, BACKDATE)?));
         let revoked = |serial: &String| {
             let bytes = hex::decode(serial)
                 .map_err(|error| Error::Parse { what: "serial number", reason: error.to_string() })?;
@@ -246,9 +266,9 @@ impl Authority {
             crl_number: SerialNumber::from(number),
             issuing_distribution_point: None,
             revoked_certs: serials.iter().map(revoked).collect::<Result<_>>()?,
-            key_identifier_method: KeyIdMethod::Sha256,
+            key_identifier_method: key_id_method(self.key_id.as_deref()),
         };
-        Ok(list.signed_by(&self.issuer)?.der().to_vec())
+        der::with_names(list.signed_by(&self.issuer)?.der(), &[(LIST_ISSUER, &self.name)], self.issuer.key())
     }
 
     fn issue_named(&self, request: &LeafRequest, key_pem: Option<&str>) -> Result<Leaf> {
@@ -275,20 +295,22 @@ impl Authority {
             params.distinguished_name.push(DnType::CommonName, name.as_str());
         }
         params.subject_alt_names = alternative_names(request)?;
+        if let Some(name) = first_forbidden_name(&self.cert_pem, &request.dns, &request.ips)? {
+            return Err(Error::NameNotPermitted { name });
+        }
         params.is_ca = IsCa::ExplicitNoCa;
         params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
         params.extended_key_usages = usages;
-        params.use_authority_key_identifier_extension = true;
         let key = match key_pem {
             Some(pem) => read_key("certificate's key", pem)?,
             None => KeyPair::generate_for(&PKCS_ECDSA_P256_SHA256)?,
         };
-        Ok(Leaf {
-            cert_pem: params.signed_by(&key, &self.issuer)?.pem(),
-            key_pem: Zeroizing::new(key.serialize_pem()),
-            not_after,
-        })
+        Ok(Leaf { cert_pem: self.sign(params, &key, None)?, key_pem: Zeroizing::new(key.serialize_pem()), not_after })
     }
+}
+
+fn key_id_method(key_id: Option<&[u8]>) -> KeyIdMethod {
+    key_id.map_or(KeyIdMethod::Sha256, |id| KeyIdMethod::PreSpecified(id.to_vec()))
 }
 
 /// Each name and address once, in the order given.

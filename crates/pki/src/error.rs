@@ -50,6 +50,12 @@ pub enum Error {
         /// Its end.
         not_after: Timestamp,
     },
+    /// The name constraints of a user's CA exclude a name or address.
+    #[error("the name constraints of the CA do not permit {name}")]
+    NameNotPermitted {
+        /// The name or address.
+        name: String,
+    },
     /// The PEM or what is in it cannot be read.
     #[error("cannot read the {what}: {reason}")]
     Parse {

@@ -4,8 +4,9 @@ use std::net::IpAddr;
 
 use jiff::Timestamp;
 use serde::Serialize;
+use sha2::{Digest, Sha256};
 use x509_parser::certificate::X509Certificate;
-use x509_parser::extensions::{GeneralName, ParsedExtension, X509Extension};
+use x509_parser::extensions::{GeneralName, ParsedExtension};
 use x509_parser::pem::Pem;
 use x509_parser::time::ASN1Time;
 
@@ -32,6 +33,8 @@ pub struct Info {
     pub serial: String,
     /// The identifier of its key, written like the serial number; empty where it names none. A CA that is renewed keeps it.
     pub key_id: String,
+    /// The SHA-256 of the certificate in DER, in lower-case hexadecimal digits.
+    pub fingerprint: String,
     /// Whether it may issue certificates.
     pub is_authority: bool,
 }
@@ -55,12 +58,13 @@ pub fn inspect(cert_pem: &str) -> Result<Info> {
             subject: certificate.subject().to_string(),
             common_name: common_name.and_then(|name| name.as_str().ok()).map(str::to_owned),
             issuer: certificate.issuer().to_string(),
-            not_before: timestamp(certificate.validity().not_before)?,
-            not_after: timestamp(certificate.validity().not_after)?,
+            not_before: timestamp(certificate.validity().not_before),
+            not_after: timestamp(certificate.validity().not_after),
             dns,
             ips,
             serial: serial(certificate.raw_serial()),
-            key_id: certificate.iter_extensions().find_map(key_id).unwrap_or_default(),
+            key_id: key_id(certificate).map(serial).unwrap_or_default(),
+            fingerprint: hex::encode(Sha256::digest(certificate.as_raw())),
             is_authority: certificate.is_ca(),
         })
     })
@@ -91,11 +95,12 @@ pub(crate) fn with_certificate<T>(pem: &str, read: impl FnOnce(&X509Certificate<
     Err(Error::Parse { what: "certificate", reason: "there is no CERTIFICATE block".to_owned() })
 }
 
-fn key_id(extension: &X509Extension<'_>) -> Option<String> {
-    match extension.parsed_extension() {
-        ParsedExtension::SubjectKeyIdentifier(id) => Some(serial(id.0)),
+/// The subject key identifier.
+pub(crate) fn key_id<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> {
+    certificate.iter_extensions().find_map(|extension| match extension.parsed_extension() {
+        ParsedExtension::SubjectKeyIdentifier(id) => Some(id.0),
         _ => None,
-    }
+    })
 }
 
 fn unreadable(reason: &impl ToString) -> Error {
@@ -112,8 +117,9 @@ fn address(bytes: &[u8]) -> Result<IpAddr> {
     }
 }
 
-fn timestamp(time: ASN1Time) -> Result<Timestamp> {
-    Timestamp::from_second(time.timestamp()).map_err(|error| unreadable(&error))
+/// A certificate that never expires names the last second of 9999, which is later than any [`Timestamp`].
+pub(crate) fn timestamp(time: ASN1Time) -> Timestamp {
+    Timestamp::from_second(time.timestamp().min(Timestamp::MAX.as_second())).unwrap_or(Timestamp::MIN)
 }
 
 fn serial(bytes: &[u8]) -> String {

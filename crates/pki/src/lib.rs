@@ -1,8 +1,8 @@
 //! Per-instance certificate authorities and the certificates they issue.
 //!
 //! Every instance has an [`Authority`] of its own, so that no certificate of one instance is
-//! accepted by another. Keys are ECDSA P-256 in PKCS#8 PEM; certificates are PEM. Time is passed
-//! in and never read.
+//! accepted by another, unless the user supplies one ([`CheckedCa`]). Generated keys are ECDSA P-256
+//! in PKCS#8 PEM; certificates are PEM. Time is passed in and never read.
 //!
 //! Two things are as they are because of etcd:
 //! - Server certificates are good for client authentication too: etcd's gRPC gateway dials its own
@@ -11,15 +11,20 @@
 //!   a client certificate's common name for a user, and refuses the gateway's requests then.
 
 mod authority;
+mod constraints;
+mod der;
 mod error;
 mod inspect;
 mod names;
 pub mod tls;
+mod user_ca;
 
 pub use authority::{Authority, Leaf, LeafRequest};
+pub use constraints::first_forbidden_name;
 pub use error::{Error, Result};
 pub use inspect::{Info, common_name, first_to_expire, inspect};
 pub use names::check_dns_name;
+pub use user_ca::{CaFile, CaRefusal, CheckedCa, MAX_CA_BYTES};
 
 use jiff::SignedDuration;
 

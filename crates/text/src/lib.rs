@@ -14,7 +14,7 @@ mod value;
 
 pub use encoding::decode;
 pub use environment::{AssignmentError, Environment};
-pub use pem::read_pem;
+pub use pem::{normalize_pem, read_pem};
 pub use source::{TextError, read, read_from, read_line_from};
 pub use syntax::{describe, explain_syntax};
 pub use toml::read_toml;

@@ -8,10 +8,11 @@ use crate::{TextError, decode, limits, source::read_bytes, trim};
 ///
 /// Parsers skip a section whose first line is indented or follows the previous section directly, and report nothing.
 pub fn read_pem(path: &Path) -> Result<String, TextError> {
-    normalize(&read_bytes(path, limits::PEM)?).map_err(|error| error.named(&path.display().to_string()))
+    normalize_pem(&read_bytes(path, limits::PEM)?).map_err(|error| error.named(&path.display().to_string()))
 }
 
-fn normalize(bytes: &[u8]) -> Result<String, TextError> {
+/// Converts PEM that did not come from a file, as [`read_pem`] does.
+pub fn normalize_pem(bytes: &[u8]) -> Result<String, TextError> {
     let text = decode(bytes).or_else(|error| match String::from_utf8_lossy(bytes) {
         // Comments between sections may be in any encoding.
         text if text.contains("-----BEGIN ") => Ok(text.replace("\r\n", "\n").replace('\r', "\n")),
@@ -37,17 +38,17 @@ mod tests {
             format!("\u{feff}{}", SECTION.trim_end()),
             format!("    {}", SECTION.replace('\n', "\u{a0}\r\n\r\n    ")),
         ] {
-            assert_eq!(normalize(one.repeat(2).as_bytes()).unwrap(), SECTION.repeat(2), "{one:?}");
+            assert_eq!(normalize_pem(one.repeat(2).as_bytes()).unwrap(), SECTION.repeat(2), "{one:?}");
         }
     }
 
     #[test]
     fn comment_in_a_legacy_encoding_is_accepted() {
-        assert!(normalize(&[b"# Soci\xe9t\xe9\r\n", SECTION.as_bytes()].concat()).unwrap().ends_with(SECTION));
+        assert!(normalize_pem(&[b"# Soci\xe9t\xe9\r\n", SECTION.as_bytes()].concat()).unwrap().ends_with(SECTION));
     }
 
     #[test]
     fn der_is_named() {
-        assert!(matches!(normalize(b"\x30\x82\x01\x0a\x02"), Err(TextError::Der)));
+        assert!(matches!(normalize_pem(b"\x30\x82\x01\x0a\x02"), Err(TextError::Der)));
     }
 }
