@@ -44,6 +44,8 @@ effects! {
     // Data and credentials
     SETS_ROOT_PASSWORD: "changes the password of the etcd user root", "会更改 etcd 用户 root 的密码",
         needs [DescribeEtcdCredentials];
+    CHOOSES_CA: "chooses the CA whose certificates give access to the data", "会指定 CA，而该 CA 签发的证书可以访问数据",
+        needs [DescribeEtcdCredentials];
     LEAVES_AUTH_OFF: "leaves etcd authentication off", "会使 etcd 认证处于关闭状态",
         needs [DisableEtcdAuth], blocked by [DescribeEtcdCredentials];
     COPIES_DATA: "copies the instance's data into another instance", "会把该实例的数据复制到另一个实例",

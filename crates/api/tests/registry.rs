@@ -64,8 +64,11 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 2] =
-    [("CreateEtcdInstance", "AllowedNetworks"), ("DescribeEtcdCredentials", "Temporary")];
+const EXTENSION_PARAMETERS: [(&str, &str); 3] = [
+    ("CreateEtcdInstance", "AllowedNetworks"),
+    ("CreateEtcdInstance", "ClientCa"),
+    ("DescribeEtcdCredentials", "Temporary"),
+];
 
 #[test]
 fn every_action_is_declared_as_the_specification_has_it() {
@@ -401,6 +404,8 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
             || password
             || field.name == "Ticket"
             || (place, field.name) == ("SetEtcdKey", "Content")
+            // A certificate file may have the key in it too.
+            || place == "EtcdCaInput"
             || private_key;
         assert_eq!(field.sensitive, secret, "{place}.{}", field.name);
     }

@@ -20,6 +20,7 @@ use ipnet::IpNet;
 
 use super::{
     address::{self, Addresses},
+    ca_files::CaFiles,
     client::Client,
     output::{Format, cell, inform, items, print_data, say},
     titles,
@@ -59,6 +60,8 @@ pub struct Create {
     /// Turn on deletion protection
     #[arg(long)]
     protect: bool,
+    #[command(flatten)]
+    client_ca: CaFiles,
     /// Additional CreateEtcdInstance parameters as JSON, such as '{"AdvancedSettings":{…}}'
     #[arg(long, value_name = "JSON")]
     json: Option<String>,
@@ -119,6 +122,9 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
     }
     if !create.allow.is_empty() {
         parameters.set(|f| f.allowed_networks, create.allow.iter().map(ToString::to_string).collect::<Vec<_>>());
+    }
+    if let Some(ca) = create.client_ca.read()? {
+        parameters.set(|f| f.client_ca, serde_json::to_value(ca)?);
     }
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);

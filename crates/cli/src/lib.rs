@@ -9,6 +9,7 @@ mod arguments;
 mod audit;
 mod auth;
 mod background;
+mod ca_files;
 mod change;
 mod client;
 mod confirm;

@@ -7,12 +7,14 @@ use cetcd_api::{
     actions::{
         DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, RestoreEtcdSnapshotRequest, ScanEtcdBackupsRequest,
     },
-    structures::{EtcdBackup, EtcdRestoreTarget},
+    structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
 use cetcd_core::shell::quote;
 
 use super::{
-    Global, change,
+    Global,
+    ca_files::CaFiles,
+    change,
     client::{Client, Error, filter},
     names,
     output::{Format, inform, say},
@@ -54,6 +56,8 @@ pub struct Restore {
     /// Subnet for the members of the new instance (repeatable). The endpoint uses the first subnet
     #[arg(long = "subnet", requires = "new", conflicts_with = "all")]
     subnets: Vec<String>,
+    #[command(flatten)]
+    client_ca: CaFiles,
     /// Replace the instance's data. Required for an in-place restore of one instance
     #[arg(long, conflicts_with = "new")]
     replace: bool,
@@ -66,6 +70,10 @@ pub struct Restore {
 
 /// Restores, and waits for the result.
 pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
+    let client_ca = wanted.client_ca.read()?;
+    if client_ca.is_some() && wanted.new.is_none() {
+        bail!("a CA can be chosen only with --new. To change the CA of an instance, use `cetcd credentials rotate`");
+    }
     let Some(id) = &wanted.id else { return all::run(global, &wanted.wait) };
     if wanted.new.is_none() && !wanted.replace {
         bail!(
@@ -95,7 +103,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             inform!("{id}: the newest good snapshot is {name}");
         }
         let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
-        let restored = here.call(&request(wanted, id, &name))?.instance_id.clone();
+        let restored = here.call(&request(wanted, id, &name, client_ca.clone()))?.instance_id.clone();
         let outcome = change::wait_with_bar(there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {
             if let Some(transfer) = &backup_overview(there, &restored)?.restoring {
                 show(bar, transfer.transferred_bytes, transfer.expected_bytes);
@@ -117,7 +125,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     }
 }
 
-fn request(wanted: &Restore, id: &str, name: &str) -> RestoreEtcdSnapshotRequest {
+fn request(wanted: &Restore, id: &str, name: &str, client_ca: Option<EtcdCaInput>) -> RestoreEtcdSnapshotRequest {
     let new_instance = wanted.new.as_ref().map(|new| EtcdRestoreTarget {
         name: new.clone(),
         region: wanted.into_region.clone(),
@@ -126,6 +134,7 @@ fn request(wanted: &Restore, id: &str, name: &str) -> RestoreEtcdSnapshotRequest
         vpc_id: wanted.vpc.clone(),
         service_subnet_id: wanted.subnets.first().cloned(),
         subnet_ids: (!wanted.subnets.is_empty()).then(|| wanted.subnets.clone()),
+        client_ca,
         ..Default::default()
     });
     let skip_backup = new_instance.is_none().then_some(wanted.skip_backup);

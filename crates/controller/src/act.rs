@@ -39,7 +39,10 @@ use self::endpoint::Disruption;
 use crate::{
     Error, Result, World,
     certificate_cache::Certificates,
-    certificates,
+    certificates::{
+        self,
+        user_ca::{self, CaChange},
+    },
     observe::{required, target},
     place, reading,
 };
@@ -176,14 +179,24 @@ async fn issue_credentials(world: &World, subject: &Subject<'_>) -> Result<()> {
     let instance = &subject.instance.value;
     let key = records::certificates_key(&instance.id);
     let revision = subject.issued.map_or(0, |issued| issued.revision);
-    let present = subject.issued.map(|issued| issued.value.clone());
-    let (issuer, now) = (world.issuer.as_ref(), world.clock.now());
-    let all = certificates::complete(issuer, instance, &subject.status.value, present, now)?;
+    let supplied = user_ca::supplied(world, instance).await?;
+    let (issuer, status, now) = (world.issuer.as_ref(), &subject.status.value, world.clock.now());
+    let change = CaChange { issuer, instance, status, supplied: supplied.as_ref(), now };
     // The instance must still be there: a secret written after its deletion would stay for ever.
-    let txn = Txn::new()
-        .when(Compare::present(records::instance_key(&instance.id)))
-        .when(Compare::mod_revision(key.clone(), revision))
-        .then(records::put_secret(&world.sealer, &key, &records::encode(&all)));
+    let exists = Txn::new().when(Compare::present(records::instance_key(&instance.id)));
+    let (present, txn) = match subject.issued {
+        None => (change.first()?, exists),
+        Some(stored) => match change.replace_invalid(&stored.value)? {
+            Some((all, next)) => (Some(all), subject.unless_changed().then(records::put_status(&instance.id, &next))),
+            None => (Some(stored.value.clone()), exists),
+        },
+    };
+    let all = certificates::complete(issuer, instance, status, present, now)?;
+    let txn = txn.when(Compare::mod_revision(key.clone(), revision)).then(records::put_secret(
+        &world.sealer,
+        &key,
+        &records::encode(&all),
+    ));
     settled(world.store.txn(txn).await?.succeeded, "the certificates")
 }
 
@@ -193,7 +206,9 @@ async fn change_authority(world: &World, subject: &Subject<'_>, to: Handover) ->
     let present = required(subject.issued, "the certificates")?;
     let (issuer, now) = (world.issuer.as_ref(), world.clock.now());
     let (instance, status) = (&subject.instance.value, &subject.status.value);
-    let (all, next) = certificates::after_handover(issuer, instance, status, &present.value, to, now)?;
+    let supplied = user_ca::supplied(world, instance).await?;
+    let change = CaChange { issuer, instance, status, supplied: supplied.as_ref(), now };
+    let (all, next) = change.step(&present.value, to)?;
     let key = records::certificates_key(id);
     let txn = subject
         .unless_changed()

@@ -1,5 +1,7 @@
 //! Certificates of an instance: which, for what, with which names, and when they are renewed.
 
+pub(crate) mod user_ca;
+
 use std::{
     collections::{BTreeMap, BTreeSet},
     net::IpAddr,
@@ -127,6 +129,8 @@ impl Issue for PkiIssuer {
 pub(crate) struct Read {
     authority: Validity,
     former: Option<Validity>,
+    user_ca: Option<Validity>,
+    former_is_users: bool,
     /// Of the CA that issues what members show to clients.
     servers: Validity,
     peers: Option<Validity>,
@@ -146,6 +150,8 @@ impl Read {
         Ok(Self {
             authority: issuer.read(&all.authority.cert)?.validity,
             former: all.outgoing.as_ref().map(|ca| issuer.read(&ca.cert)).transpose()?.map(|facts| facts.validity),
+            user_ca: all.user_ca(&all.authority).map(|user| user.validity),
+            former_is_users: all.outgoing.as_ref().is_some_and(|ca| all.user_ca(ca).is_some()),
             servers: issuer.read(&all.server_authority().cert)?.validity,
             peers: all.peers.as_ref().map(|ca| issuer.read(&ca.cert)).transpose()?.map(|facts| facts.validity),
             peers_trust_clients: all.peers_trust_clients(),
@@ -160,7 +166,7 @@ impl Read {
     /// Adds the client certificates that users have, except those of a CA that was rotated out.
     pub fn with_clients(self, all: &InstanceCertificates, requested: &[IssuedCertificate]) -> Self {
         let authorities = [Some(&all.authority), all.outgoing.as_ref()].into_iter().flatten();
-        let trusted: Vec<String> = authorities.filter_map(|ca| Some(inspect(&ca.cert).ok()?.key_id)).collect();
+        let trusted: Vec<String> = authorities.map(|ca| user_ca::identity(all, ca)).collect();
         let downloaded = all.downloaded.iter().map(|one| (one, Origin::Downloaded));
         let requested = requested
             .iter()
@@ -195,6 +201,8 @@ impl Read {
         Issued {
             authority: Some(self.authority),
             former: self.former,
+            user_ca: self.user_ca,
+            former_is_users: self.former_is_users,
             peers: self.peers,
             peers_trust_clients: self.peers_trust_clients,
             handover: self.handover,
@@ -234,12 +242,13 @@ pub(crate) fn complete(
     ];
     // A CA that has expired or is not valid yet lets no client in. One whose key was given away on purpose stays as it is.
     for authority in authorities.into_iter().flatten().filter(|authority| !authority.key.is_empty()) {
-        if !issuer.read(&authority.cert)?.validity.holds(now) {
+        let is_users = all.user_cas.iter().any(|user| user.cert == authority.cert);
+        if !is_users && !issuer.read(&authority.cert)?.validity.holds(now) {
             *authority = issuer.extend(authority, now)?;
         }
     }
     let authority = all.authority.clone();
-    let (servers, peers) = (all.server_authority().clone(), all.peer_authority().clone());
+    let (servers, peers) = (all.with_issuers(all.server_authority()), all.peer_authority().clone());
     let is_due = |by: &KeyPair, request: &Request, pair: &KeyPair| -> Result<bool> {
         let limit = issuer.read(&by.cert)?.validity.until;
         let Facts { validity, names } = issuer.read(&pair.cert)?;
@@ -294,8 +303,7 @@ pub(crate) fn after_handover(
 ) -> Result<(InstanceCertificates, Status)> {
     let (mut all, mut next) = (present.clone(), status.clone());
     let rotation = &mut next.rotation;
-    // Another name than the CA before: some clients look one up by it alone.
-    let name = format!("{} {}", instance.id, rotation.trust / 2 + 2);
+    let name = next_name(instance, status);
     match (handover(present), to) {
         (Handover::None, Handover::Introduced) => {
             all.incoming = Some(issuer.authority(&name, now)?);
@@ -330,17 +338,21 @@ pub(crate) fn after_handover(
             rotation.begun = instance.spec.requests.credentials.rotations;
         }
         (Handover::Overlap, Handover::Withdrawn) => {
+            let servers = all.with_issuers(&all.authority);
             for member in &status.members {
                 let Some(pairs) = all.members.get_mut(&member.ordinal) else { continue };
                 let request = server_request(instance, status, member);
-                pairs.server = issuer.leaf(&all.authority, &request, Some(&pairs.server.key), now)?;
+                pairs.server = issuer.leaf(&servers, &request, Some(&pairs.server.key), now)?;
             }
             // Clients that renewed their own certificate and still trust only the former CA, which many read once, go
             // on; unless the overlap was ended on purpose, to cut off what the former CA lets pose as a member.
             let credentials = &instance.spec.requests.credentials;
             let is_cut = credentials.overlap_seconds == 0 || credentials.end_overlap == rotation.trust;
             all.bridge = match &all.outgoing {
-                Some(former) if !is_cut => issuer.vouch(former, &all.authority, now)?,
+                // cetcd never certifies another CA with a user's key.
+                Some(former) if !is_cut && all.user_ca(former).is_none() => {
+                    issuer.vouch(former, &all.authority, now)?
+                }
                 _ => String::new(),
             };
             all.outgoing.iter_mut().for_each(|former| former.key.clear());
@@ -375,6 +387,11 @@ fn switch_peers(
         pairs.peer = issuer.leaf(&by, &peer_request(instance, member), Some(&pairs.peer.key), now)?;
     }
     Ok(())
+}
+
+/// Another name than the CA before: some clients look one up by it alone.
+fn next_name(instance: &Instance, status: &Status) -> String {
+    format!("{} {}", instance.id, status.rotation.trust / 2 + 2)
 }
 
 /// The name of the CA of peers beside that of clients.

@@ -5,6 +5,9 @@ use serde::{Deserialize, Serialize};
 
 use crate::expiry::ClientCertificate;
 
+/// The time that members get to switch their server certificates before a user's former CA expires.
+const LAST_MOMENT: SignedDuration = SignedDuration::from_mins(10);
+
 /// When a certificate holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Validity {
@@ -112,6 +115,10 @@ pub struct Issued {
     pub authority: Option<Validity>,
     /// The CA before it, while that is trusted.
     pub former: Option<Validity>,
+    /// If a user supplied the CA: when it and all its issuers are valid. cetcd cannot renew such a CA.
+    pub user_ca: Option<Validity>,
+    /// Whether a user supplied the former CA.
+    pub former_is_users: bool,
     /// The CA of peers; absent where they share the CA of clients.
     pub peers: Option<Validity>,
     /// Whether members may let in clients at their port for peers: an earlier release made one CA for both.
@@ -137,9 +144,28 @@ impl Issued {
         self.authorities().any(|authority| !authority.holds(now))
     }
 
-    /// Whether it is time for the next CA.
+    /// Whether it is time for the next CA. A user's CA is replaced only on request.
     pub fn authority_is_due(&self, now: Timestamp) -> bool {
-        self.authorities().any(|authority| authority.is_due(now))
+        self.user_ca.is_none() && self.authorities().any(|authority| authority.is_due(now))
+    }
+
+    /// Whether the peer CA must be rotated alone, because the client CA is the user's.
+    pub fn only_peers_are_due(&self, now: Timestamp) -> bool {
+        self.user_ca.is_some() && self.peers.is_some_and(|peers| peers.is_due(now))
+    }
+
+    /// Whether the former CA is about to expire, which ends an overlap. Users replace their CA shortly before it expires, so
+    /// its overlap lasts as long as possible.
+    pub fn former_is_ending(&self, now: Timestamp) -> bool {
+        self.former.is_some_and(|former| {
+            former.is_ending(now) && (!self.former_is_users || former.until.duration_since(now) <= LAST_MOMENT)
+        })
+    }
+
+    /// Whether a certificate's renewal is overdue. One that expires with a user's CA cannot be renewed before that CA is.
+    pub fn is_late(&self, leaf: &Leaf, now: Timestamp) -> bool {
+        let awaits_user = (self.user_ca.is_some() || self.former_is_users) && leaf.validity.until == leaf.limit;
+        leaf.validity.is_late(now) && !(awaits_user && now < leaf.limit)
     }
 
     fn authorities(&self) -> impl Iterator<Item = Validity> {

@@ -1,4 +1,4 @@
-//! Warnings about certificates that cetcd cannot renew: those that users have in files, and the API's `tls.cert`.
+//! Warnings about certificates that cetcd cannot renew: those that users have in files, their own CAs, and the API's `tls.cert`.
 
 use jiff::{SignedDuration, Timestamp};
 
@@ -14,6 +14,9 @@ const NOTICE: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// A certificate that was requested for at most this long is meant to expire.
 const SHORT_LIVED: SignedDuration = SignedDuration::from_hours(7 * 24);
+
+/// The longest time for which the warning about a user's CA is critical before the expiry.
+const LAST_NOTICE: SignedDuration = SignedDuration::from_hours(7 * 24);
 
 /// How many certificates a warning names.
 const MOST_NAMED: usize = 5;
@@ -103,6 +106,22 @@ pub fn of_clients(id: &InstanceId, issued: &Issued, now: Timestamp) -> Reason {
     due.iter().take(MOST_NAMED).map(|one| one.warning(id)).chain(more).collect()
 }
 
+/// Returns the warning about a user's CA and its severity. The warning is empty if the CA is cetcd's or expires much later.
+pub fn of_user_ca(id: &InstanceId, issued: &Issued, now: Timestamp) -> (Reason, Severity) {
+    let due = issued.user_ca.filter(|chain| now < chain.from || now >= warning_start(*chain));
+    let Some(chain) = due else { return (Reason::default(), Severity::Warning) };
+    if !chain.holds(now) {
+        return (user_ca_not_valid(id, chain).into(), Severity::Critical);
+    }
+    let is_urgent = chain.is_ending(now) && chain.until.duration_since(now) <= LAST_NOTICE;
+    let fact = Fact::UserCaExpires { until: chain.until, instance: id.to_string() };
+    (fact.into(), if is_urgent { Severity::Critical } else { Severity::Warning })
+}
+
+pub(crate) fn user_ca_not_valid(id: &InstanceId, Validity { from, until }: Validity) -> Fact {
+    Fact::UserCaNotValid { from, until, instance: id.to_string() }
+}
+
 /// Returns the condition of the API's certificate in the file `path`.
 pub fn of_api(path: &str, validity: Validity, now: Timestamp) -> Condition {
     let (kind, path, until) = (ConditionKind::ApiCertificateValid, path.to_owned(), validity.until);
@@ -187,6 +206,19 @@ mod tests {
         let text = warning(&all, 360);
         assert!(text.contains("#4") && !text.contains("#5") && text.contains("(3 more)"), "{text}");
         assert!(text.contains("--user='my app'"), "{text}");
+    }
+
+    #[test]
+    fn user_ca_warns_then_becomes_critical() {
+        let on = |user_ca, today| {
+            let issued = Issued { authority: Some(days(0, 365)), user_ca, ..Issued::default() };
+            let (reason, severity) = of_user_ca(&testing::instance(1).id, &issued, day(today));
+            (!reason.is_empty()).then_some(severity)
+        };
+        let (warning, critical) = (Some(Severity::Warning), Some(Severity::Critical));
+        let found = [-1, 334, 335, 357, 358, 365].map(|today| on(Some(days(0, 365)), today));
+        assert_eq!(found, [critical, None, warning, warning, critical, critical]);
+        assert_eq!(on(None, 360), None);
     }
 
     #[test]

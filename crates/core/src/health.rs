@@ -101,7 +101,7 @@ const LONG_PAUSE: SignedDuration = SignedDuration::from_hours(1);
 
 /// Conditions that an instance has only from the first time that they do not hold: what speaks against each, and how urgent
 /// that is.
-pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 3] {
+pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 4] {
     let is_long = inputs.pause().is_some_and(|pause| is_over(pause.since, LONG_PAUSE, inputs.now));
     let paused = inputs.pause().map(why_paused).unwrap_or_default();
     let oldest = inputs.status.members.iter().map(|record| &record.run.version).min();
@@ -110,10 +110,12 @@ pub fn exceptions(inputs: &Inputs<'_>) -> [(ConditionKind, Reason, Severity); 3]
     let (advised, grade) =
         advisory::against(&inputs.policies.advisories, oldest.unwrap_or(&cluster.version), with_auth);
     let expiring = expiry::of_clients(&inputs.instance.id, &inputs.observed.issued, inputs.now);
+    let (user_ca, urgency) = expiry::of_user_ca(&inputs.instance.id, &inputs.observed.issued, inputs.now);
     [
         (ConditionKind::Managed, paused, if is_long { Severity::Warning } else { Severity::Info }),
         (ConditionKind::VersionSupported, advised, grade),
         (ConditionKind::ClientCertificatesValid, expiring, Severity::Warning),
+        (ConditionKind::ClientCaValid, user_ca, urgency),
     ]
 }
 
@@ -270,7 +272,7 @@ fn certificates(inputs: &Inputs<'_>) -> Found {
         let fact = Fact::CertificateNotValidYet { holder: early.holder, from: early.validity.from };
         return (ConditionKind::CertificatesFresh, false, fact.into());
     }
-    let late = leaves.iter().any(|leaf| leaf.validity.is_late(now));
+    let late = leaves.iter().any(|leaf| observed.issued.is_late(leaf, now));
     let soonest = observed.issued.soonest();
     let soonest = soonest.map(|leaf| Fact::CertificateEndsFirst { holder: leaf.holder, until: leaf.validity.until });
     let overlap = status.rotation.overlap_since.map(|since| Fact::FormerCredentialsValid {

@@ -116,6 +116,9 @@ pub struct CredentialsSpec {
     pub overlap_seconds: u64,
     /// The overlap that is to end at once, by [`crate::status::Rotation::trust`]; 0 for none.
     pub end_overlap: u32,
+    /// Whether the client CA is to be the user's own. That CA is stored with the instance's secrets.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub user_ca: bool,
 }
 
 /// How long both CAs are good in a rotation where the request does not say: a day, in seconds.
@@ -123,7 +126,7 @@ pub const DEFAULT_OVERLAP_SECONDS: u64 = 24 * 3600;
 
 impl Default for CredentialsSpec {
     fn default() -> Self {
-        Self { rotations: 0, overlap_seconds: DEFAULT_OVERLAP_SECONDS, end_overlap: 0 }
+        Self { rotations: 0, overlap_seconds: DEFAULT_OVERLAP_SECONDS, end_overlap: 0, user_ca: false }
     }
 }
 

@@ -256,7 +256,7 @@ impl Client {
             Change::Restore(name) => self.restore(id, name, None).await.map(drop),
             Change::Rotate(seconds) => {
                 let overlap_seconds = Some(*seconds);
-                let request = api::RotateEtcdCredentialsRequest { instance_id, overlap_seconds, end_overlap: None };
+                let request = api::RotateEtcdCredentialsRequest { instance_id, overlap_seconds, ..Default::default() };
                 self.send::<api::RotateEtcdCredentials>(request).await
             }
             Change::Internet(true) => {

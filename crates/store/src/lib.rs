@@ -44,6 +44,7 @@ mod tests;
 mod txn;
 mod types;
 pub mod usage;
+pub mod user_ca;
 pub mod view;
 mod watch;
 

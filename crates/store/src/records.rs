@@ -14,6 +14,7 @@
 //! | `/alerts/{webhook}/{alert}` | an alert that a webhook received, and not its end yet | the delivery of alerts |
 //! | `/secrets/{id}/{name}` | sealed bytes | both |
 //! | `/secrets/{id}/issued/{serial}` | [`IssuedCertificate`], sealed | the API |
+//! | `/secrets/{id}/user-ca` | [`SuppliedCa`](crate::user_ca::SuppliedCa), sealed | the API |
 //! | `/addresses/{ip:port}` | ID of the instance, or of the Prometheus instance, that holds it; or `metrics-proxy` | the controller |
 //! | `/prometheus/{prom}` | [`Prometheus`], desired state | the API |
 //! | `/prometheus-status/{prom}` | [`PrometheusStatus`]; of those too that run elsewhere | the controller |
@@ -40,7 +41,9 @@ use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use zeroize::Zeroizing;
 
 pub use self::decode::{Decode, Record, decode};
-use crate::{Entry, Error, Op, Result, Store, issued::IssuedCertificate, passwords::RootPasswords, seal::Sealer};
+use crate::{
+    Entry, Error, Op, Result, Store, issued::IssuedCertificate, passwords::RootPasswords, seal::Sealer, user_ca::UserCa,
+};
 
 /// Prefix of every instance.
 pub const INSTANCES: &str = "/instances/";
@@ -224,6 +227,9 @@ pub struct InstanceCertificates {
     /// The `root` certificate that a user downloaded last. `client` may have been renewed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub downloaded: Option<IssuedCertificate>,
+    /// Those of `authority`, `incoming` and `outgoing` that a user supplied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub user_cas: Vec<UserCa>,
     /// What a newer release wrote beside them, which survives our rewriting.
     #[serde(flatten)]
     pub unknown: Unknown,
@@ -256,6 +262,7 @@ impl InstanceCertificates {
             peers_outgoing: String::new(),
             revocations: Revocations::default(),
             downloaded: None,
+            user_cas: Vec::new(),
             unknown: Unknown::new(),
         }
     }
@@ -281,6 +288,7 @@ impl InstanceCertificates {
     pub fn of_member(&self, ordinal: u32) -> Option<MemberCertificates> {
         let pairs = self.members.get(&ordinal)?;
         let mut server = pairs.server.clone();
+        server.cert.extend(self.user_ca(self.server_authority()).map(|user| user.served_chain.as_str()));
         if self.server_authority() == &self.authority {
             server.cert.push_str(&self.bridge);
         }
@@ -295,7 +303,9 @@ impl InstanceCertificates {
 
     /// Every CA that peers trust, PEM.
     fn peers_trusted(&self) -> String {
-        let first = self.peers.as_ref().map_or_else(|| self.trusted(), |ca| ca.cert.clone());
+        // An instance of an earlier release shares its client CAs with peers, but never a user's CA.
+        let shared = || self.user_cas.iter().fold(self.trusted(), |all, user| all.replace(&user.cert, ""));
+        let first = self.peers.as_ref().map_or_else(shared, |ca| ca.cert.clone());
         let next = self.peers_incoming.as_ref().map_or("", |ca| &ca.cert);
         [&first, next, &self.peers_outgoing].concat()
     }

@@ -186,7 +186,9 @@ action! {
     /// etcd version supports it, the revision is raised far above the previous one so that watchers notice the restore.
     changes RestoreEtcdSnapshot in "etcd" {
         access: Destroy on Instance("InstanceId"),
-        effects: [COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"]],
+        effects: [
+            COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"], CHOOSES_CA by ["NewInstance.ClientCa"],
+        ],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, LimitExceededQuotaEtcdLimit, OperationDenied,

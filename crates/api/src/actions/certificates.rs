@@ -1,6 +1,6 @@
 //! Certificates for the programs that use an instance.
 
-use crate::structures::{EtcdCertificate, EtcdCredential};
+use crate::structures::{EtcdCa, EtcdCertificate, EtcdCredential};
 
 action! {
     /// Issues a client certificate for an application. The certificate can identify an etcd user or no user. Clients of
@@ -34,7 +34,8 @@ action! {
 }
 
 action! {
-    /// Lists the certificates issued by IssueEtcdCertificate, including recently expired ones.
+    /// Lists the certificates issued by IssueEtcdCertificate, including recently expired ones, and describes the
+    /// instance's client CA.
     reads DescribeEtcdCertificates in "etcd" {
         access: Read on Instance("InstanceId"),
         extension: true,
@@ -46,6 +47,12 @@ action! {
         response: DescribeEtcdCertificatesResponse {
             /// The certificates, newest first.
             "Certificates" certificates: Option<Vec<EtcdCertificate>>;
+            /// The CA that issues client certificates. Null without TLS, and early in the instance's creation.
+            "ClientCa" client_ca: Option<EtcdCa>;
+            /// The `ChainFingerprint` of the CA that you last supplied, even if the rotation to it has not finished. Null
+            /// if cetcd is to generate the CA.
+            "RequestedCaFingerprint" requested_ca_fingerprint: Option<String> =>
+                example("60303ae22b998861bce3b28f33eec1be758a213c86c93c076dbe9f558c11c752");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Certificates":[{"CommonName":"app","ExpiresAt":"2027-12-23T10:54:12Z","IssuedAt":"2026-12-23T10:54:12Z","SerialNumber":"4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12","State":"valid"}],"RequestId":"84d7d7eb-ba89-45fa-b1ee-9d45698ed2b2"}}"#,

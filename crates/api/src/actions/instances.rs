@@ -1,8 +1,8 @@
 //! The life of an instance: create, list, resize, upgrade, delete.
 
 use crate::structures::{
-    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCondition, EtcdHealthSummary, EtcdSharedHost,
-    EtcdSurvivor, Filter,
+    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCaInput, EtcdCondition, EtcdHealthSummary,
+    EtcdSharedHost, EtcdSurvivor, Filter,
 };
 use crate::values::ChargeType;
 
@@ -12,6 +12,7 @@ action! {
     changes CreateEtcdInstance in "etcd" {
         access: Write on NewInstance,
         effects: [
+            CHOOSES_CA by ["ClientCa"],
             OPENS_PUBLIC_ADDRESS by ["AllowedNetworks"],
             SETS_GRAFANA_PASSWORD by ["AdvancedSettings.MonitorSettings.PrometheusCreationParam"],
             USES_PROMETHEUS by ["AdvancedSettings.MonitorSettings.ExistedPrometheusInstanceId"],
@@ -50,6 +51,9 @@ action! {
             /// parameter is a cetcd extension.
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => items(0, 32), length(1, 64),
                 example("[\"10.0.0.0/8\"]");
+            /// Your own CA, to issue the client and server certificates. By default, cetcd generates one. Needs `Https`
+            /// and permission for DescribeEtcdCredentials on all instances. This parameter is a cetcd extension.
+            "ClientCa" client_ca: Option<EtcdCaInput>;
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.

@@ -1,6 +1,6 @@
 //! What can be learned about an instance: progress, tasks, credentials (and their rotation), methods.
 
-use crate::structures::{EtcdCredential, EtcdMetricSeries, EtcdTaskInfo, Filter, RPCMethod, TaskStepInfo};
+use crate::structures::{EtcdCaInput, EtcdCredential, EtcdMetricSeries, EtcdTaskInfo, Filter, RPCMethod, TaskStepInfo};
 
 action! {
     /// Returns the progress of an instance's creation.
@@ -46,6 +46,7 @@ action! {
     /// overlap period, both the old credentials and the new ones from DescribeEtcdCredentials are valid.
     changes RotateEtcdCredentials in "etcd" {
         access: Secret on Instance("InstanceId"),
+        effects: [CHOOSES_CA by ["ClientCa"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: RotateEtcdCredentialsRequest {
@@ -56,6 +57,12 @@ action! {
             "OverlapSeconds" overlap_seconds: Option<u64> => range(0, 2_592_000), example("86400");
             /// Ends the overlap period of the last rotation now, instead of starting a new rotation.
             "EndOverlap" end_overlap: Option<bool> => example("false");
+            /// Rotates to your own CA. Supplying the same CA again changes nothing. A renewed certificate with the same
+            /// subject and key replaces the old one without an overlap, and issued certificates stay valid.
+            "ClientCa" client_ca: Option<EtcdCaInput>;
+            /// Rotates from your own CA to one that cetcd generates. Changes nothing if the instance does not use your CA.
+            /// An instance with your CA can be rotated only with this parameter or with `ClientCa`.
+            "GeneratedCa" generated_ca: Option<bool> => example("false");
         }
         response: RotateEtcdCredentialsResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","OverlapSeconds":86400}"#,

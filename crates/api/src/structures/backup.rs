@@ -1,5 +1,6 @@
 //! What backups are beyond the published document.
 
+use super::EtcdCaInput;
 use crate::format::Format;
 
 structure! {
@@ -152,5 +153,7 @@ structure! {
         /// Whether leases longer than five minutes keep their remaining TTL across restarts and leader changes. On by default.
         /// Takes effect from etcd 3.4.31 and 3.5.13.
         "LeaseCheckpoints" lease_checkpoints: Option<bool> => example("true");
+        /// Your own CA, as in CreateEtcdInstance. By default, cetcd generates one, even if the original instance uses yours.
+        "ClientCa" client_ca: Option<EtcdCaInput>;
     }
 }

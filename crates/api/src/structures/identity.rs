@@ -226,13 +226,13 @@ structure! {
     /// A client certificate or snapshot share that still works after the deletion of the user or role that granted it.
     /// This structure is a cetcd extension.
     out RemainingAccess {
-        /// Kind of access: `certificate` or `snapshot-share`.
+        /// Kind of access: `certificate`, `snapshot-share`, or `ca` for a supplied CA, whose key can issue more certificates.
         "Type" kind: String => example("certificate");
         /// Region of the instance.
         "Region" region: String => example("ap-guangzhou");
         /// ID of the instance.
         "InstanceId" instance_id: String => example("etcd-abcd1234");
-        /// Serial number of the certificate, or name of the snapshot.
+        /// Serial number of the certificate, name of the snapshot, or `ChainFingerprint` of the CA.
         "Name" name: String => example("4f1d02c8a5b34e7f9a1c6d2e8b70f35a91c4de12");
         /// The etcd user that the certificate identifies, if any, or the account that the snapshot is shared with.
         "Grantee" grantee: String => example("app");

@@ -3,6 +3,7 @@
 
 mod backup;
 mod billing;
+mod ca;
 mod etcd_users;
 mod health;
 mod identity;
@@ -16,6 +17,7 @@ mod task;
 
 pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer};
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
+pub use ca::{EtcdCa, EtcdCaInput};
 pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};
 pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,

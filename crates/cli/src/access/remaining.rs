@@ -39,10 +39,16 @@ fn is_certificate(entry: &RemainingAccess) -> bool {
     entry.kind == "certificate"
 }
 
+fn is_ca(entry: &RemainingAccess) -> bool {
+    entry.kind == "ca"
+}
+
 fn describe(entry: &RemainingAccess) -> String {
     let RemainingAccess { instance_id, name, grantee, granted_by, .. } = entry;
     let by = granted_by.as_deref().unwrap_or("an unrecorded user");
-    if !is_certificate(entry) {
+    if is_ca(entry) {
+        format!("The CA of {instance_id}, supplied by {by}. Its key can issue more certificates. To replace it:")
+    } else if !is_certificate(entry) {
         format!("Snapshot {name} of {instance_id}, shared with account {grantee} by {by}. To stop all sharing of it:")
     } else if grantee.is_empty() {
         format!("A certificate of {instance_id} without an etcd user, issued by {by}. To revoke it:")
@@ -52,6 +58,13 @@ fn describe(entry: &RemainingAccess) -> String {
 }
 
 fn command(entry: &RemainingAccess) -> String {
+    if is_ca(entry) {
+        return format!(
+            "cetcd credentials rotate {} --client-ca DIR --region {}",
+            entry.instance_id,
+            quote(&entry.region)
+        );
+    }
     let command = if is_certificate(entry) { "credentials revoke" } else { "snapshot share" };
     format!("cetcd {command} {} {} --region {}", entry.instance_id, quote(&entry.name), quote(&entry.region))
 }

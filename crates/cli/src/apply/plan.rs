@@ -76,11 +76,12 @@ const FIELDS: [(&[&str], Changed); 22] = [
 ];
 
 /// Fields that count at the creation only, and the command that changes each later.
-pub const AT_CREATION: [(&[&str], &str); 4] = [
+pub const AT_CREATION: [(&[&str], &str); 5] = [
     (&[CREATE.advanced_settings.name, ADVANCED.backup_settings.name], "cetcd policy"),
     (&[CREATE.advanced_settings.name, ADVANCED.monitor_settings.name], "cetcd prometheus"),
     (&[CREATE.charge_prepaid.name], "cetcd renew"),
     (&[CREATE.allowed_networks.name], "cetcd internet enable"),
+    (&[CREATE.client_ca.name], "cetcd credentials rotate"),
 ];
 
 /// A field that is not as the document has it.

@@ -1,5 +1,7 @@
 #![allow(clippy::unwrap_used)]
 
+mod user_ca;
+
 use serde_json::json;
 
 use super::*;

@@ -294,6 +294,13 @@ conditions! {
         advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning clears when the certificate is replaced, is revoked or expires."
             / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。证书被替换、吊销或到期后，该警告会自动解除。",
     }
+    /// The CA that the user supplied is valid and does not expire soon.
+    ClientCaValid {
+        Warning, alert: "EtcdClientCaExpiring", next: "cetcd status ID",
+        trouble: "your CA needs renewing" / "你提供的 CA 需要续期",
+        advice: "cetcd never renews or replaces a CA that you supplied. When it expires, clients cannot connect, and repairs and backups stop. Supply a renewed or new CA with `cetcd credentials rotate ID --client-ca DIR`, or add `--generated-ca` instead to let cetcd manage the CA. Both also work after the expiry."
+            / "cetcd 不会续期或替换你提供的 CA。CA 过期后客户端无法连接，修复和备份也会停止。请用 `cetcd credentials rotate ID --client-ca DIR` 提供续期后的或新的 CA，或改用 `--generated-ca` 交由 cetcd 管理。两种方式在过期后同样可用。",
+    }
     /// The certificate in `tls.cert` is not about to expire.
     ApiCertificateValid {
         Warning, alert: "EtcdApiCertificateExpiring", next: "cetcd doctor",

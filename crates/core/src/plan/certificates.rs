@@ -4,6 +4,7 @@ use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, Process, S
 use crate::{
     Status,
     certificates::{Handover, OnDisk},
+    expiry,
     observed::Observed,
 };
 
@@ -15,8 +16,29 @@ pub(super) fn renew(inputs: &Inputs<'_>) -> Option<Plan> {
         let leaf = issued.leaves.iter().find(|leaf| leaf.ends(now))?;
         Some(Fact::CertificateIsDue { holder: leaf.holder, until: leaf.validity.until })
     };
-    let fact = issued.authority_fails(now).then_some(Fact::AuthorityNotValid).or_else(ending)?;
-    Some(Action::IssueCredentials.because(fact))
+    invalid_user_ca(inputs).or_else(|| {
+        let fact = issued.authority_fails(now).then_some(Fact::AuthorityNotValid).or_else(ending)?;
+        Some(Action::IssueCredentials.because(fact))
+    })
+}
+
+/// Handles a user's CA that is not valid now. Only the user can renew it. Until then members cannot be observed, so a repair
+/// would only close the connections that clients still have.
+fn invalid_user_ca(inputs: &Inputs<'_>) -> Option<Plan> {
+    let (issued, now) = (&inputs.observed.issued, inputs.now);
+    let has_expired = issued.former_is_users && issued.former.is_some_and(|former| now >= former.until);
+    let invalid = issued.authority.filter(|authority| issued.user_ca.is_some() && !authority.holds(now));
+    let Some(validity) = invalid else {
+        let ends_overlap = has_expired && issued.handover == Handover::Overlap;
+        return ends_overlap
+            .then(|| Action::ChangeAuthority { to: Handover::Withdrawn }.because(Fact::AuthorityNotValid));
+    };
+    let is_requested = inputs.instance.spec.requests.credentials.rotations > inputs.status.rotation.begun;
+    Some(if is_requested || issued.handover == Handover::Introduced {
+        Action::IssueCredentials.because(Fact::AuthorityNotValid)
+    } else {
+        Plan::wait(None, expiry::user_ca_not_valid(&inputs.instance.id, validity))
+    })
 }
 
 /// Issues anew what is for other names than it should be. It comes after what heals: members are let in as they are, and
@@ -93,6 +115,7 @@ pub(super) fn change_authority(inputs: &Inputs<'_>) -> Option<Plan> {
         Handover::None if wanted.rotations > rotation.begun || issued.authority_is_due(inputs.now) => {
             Handover::Introduced
         }
+        Handover::None if inputs.may_refresh && issued.only_peers_are_due(inputs.now) => Handover::PeersIntroduced,
         // Only members see what peers show: no client needs time to learn of it.
         Handover::PeersIntroduced if inputs.may_refresh || wanted.rotations > rotation.begun => Handover::Withdrawn,
         Handover::Introduced => Handover::Overlap,
@@ -109,7 +132,7 @@ fn is_over(inputs: &Inputs<'_>) -> bool {
     let until = rotation.overlap_since.map(|since| overlap_end(since, wanted.overlap_seconds));
     wanted.end_overlap == rotation.trust
         || until.is_none_or(|until| inputs.now >= until)
-        || inputs.observed.issued.former.is_some_and(|former| former.is_ending(inputs.now))
+        || inputs.observed.issued.former_is_ending(inputs.now)
 }
 
 /// When an overlap ends that began at `since`.

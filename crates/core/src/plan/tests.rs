@@ -27,6 +27,7 @@ mod rollback;
 mod rules;
 mod space;
 mod state;
+mod user_ca;
 mod walk;
 
 use self::state::{Member, State};

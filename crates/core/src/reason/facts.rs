@@ -363,6 +363,12 @@ facts! {
 
     // Certificates and authentication.
     AuthorityNotValid "the CA certificate has expired or is not valid yet" / "CA 证书已过期或尚未生效",
+    UserCaExpires { until: Timestamp, instance: String }
+        "your CA, or one of its issuers, expires at {until}, and cetcd cannot renew it. Supply a renewed or new CA with `cetcd credentials rotate {instance} --client-ca DIR`"
+        / "你提供的 CA 或其上级 CA 将于 {until} 到期，cetcd 无法为其续期。请用 `cetcd credentials rotate {instance} --client-ca DIR` 提供续期后的或新的 CA",
+    UserCaNotValid { from: Timestamp, until: Timestamp, instance: String }
+        "your CA, or one of its issuers, is valid only from {from} to {until}, so clients cannot connect. Check the server's clock, or supply a valid CA with `cetcd credentials rotate {instance} --client-ca DIR`"
+        / "你提供的 CA 或其上级 CA 仅在 {from} 至 {until} 期间有效，客户端因此无法连接。请检查服务器的时钟，或用 `cetcd credentials rotate {instance} --client-ca DIR` 提供有效的 CA",
     TrustsInvalidAuthority { ordinal: u32 }
         "member {ordinal} was started with a CA certificate that is no longer valid, and must restart to load the renewed one"
         / "成员 {ordinal} 启动时加载的 CA 证书已失效，需要重启才能加载续期后的证书",

@@ -33,6 +33,8 @@ pub(crate) enum Intent {
     },
     /// It replaces a failing task of this kind, which ends with this reason.
     Corrects(TaskKind, Fact),
+    /// It replaces a user's CA that has expired. No task can finish before that.
+    ReplacesExpiredCa,
     /// A disaster recovery.
     Rescue(Rescue),
 }
@@ -122,6 +124,7 @@ impl Service {
                 Fact::OvertakenByAnotherRestore
             }
             Intent::Rescue(Rescue::Restore) => Fact::OvertakenByRestore,
+            Intent::ReplacesExpiredCa => return Ok((Admission::Joins, txn)),
             Intent::Corrects(kind, why) if is_stuck(kind) => why,
             // Cancelling a change of attributes reverts the password, so a password cannot join one.
             Intent::Password { .. } if is_stuck(TaskKind::ModifyAttribute) => Fact::OvertakenByPassword,

@@ -4,3 +4,4 @@ pub(crate) mod certificates;
 pub(crate) mod describe;
 pub(crate) mod revoke;
 pub(crate) mod rotate;
+pub(crate) mod user_ca;

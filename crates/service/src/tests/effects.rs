@@ -180,6 +180,8 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "SnapshotPolicyName" => json!({ "SnapshotPolicyName": "gone" }),
         "NewInstance" => json!({ "NewInstance": {} }),
         "AllowedNetworks" => networks,
+        "ClientCa" => json!({ "ClientCa": user_ca::input() }),
+        "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),
         "UseApi" => json!({ "UseApi": 1 }),
         "MonitorSettings" | "MonitorSettings.ExistedPrometheusInstanceId" => monitored_by(PROMETHEUS),
         "MonitorSettings.PrometheusCreationParam" => new_prometheus,

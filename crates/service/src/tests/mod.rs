@@ -41,6 +41,7 @@ mod snapshots;
 mod stale;
 mod tasks;
 mod usage;
+mod user_ca;
 
 use std::{
     collections::HashMap,

@@ -4,7 +4,7 @@ use cetcd_core::{status::Rotation, task::TaskKind};
 use super::*;
 
 fn request(id: &InstanceId) -> RotateEtcdCredentialsRequest {
-    RotateEtcdCredentialsRequest { instance_id: id.to_string(), overlap_seconds: None, end_overlap: None }
+    RotateEtcdCredentialsRequest { instance_id: id.to_string(), ..Default::default() }
 }
 
 /// Its creation has ended, and the controller says this of its CA.

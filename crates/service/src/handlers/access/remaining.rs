@@ -1,4 +1,4 @@
-//! Access that outlasts the user or role that granted it: client certificates and snapshot shares.
+//! Access that outlasts the user or role that granted it: client certificates, supplied CAs and snapshot shares.
 //!
 //! A deletion lists such access and does not end it, because running applications may depend on it.
 
@@ -60,6 +60,17 @@ impl Service {
                 if one.is_accepted() && one.issued_by.as_ref().is_none_or(&is_grantor) {
                     remaining.add(context, DescribeEtcdCertificates::INFO, certificate(instance, one.shown));
                 }
+            }
+            for ca in self.user_cas(instance).await.ok()?.into_iter().filter(|ca| is_grantor(&ca.supplied_by)) {
+                let entry = RemainingAccess {
+                    kind: "ca".to_owned(),
+                    region: instance.region.clone(),
+                    instance_id: instance.id.to_string(),
+                    name: ca.chain_fingerprint,
+                    grantee: String::new(),
+                    granted_by: Some(ca.supplied_by.name),
+                };
+                remaining.add(context, DescribeEtcdCertificates::INFO, entry);
             }
         }
         // Snapshots outlast their instances.

@@ -26,6 +26,7 @@ use crate::{
         converge::ChangeOptions,
     },
     handlers::{
+        credentials::user_ca::RequestedCa,
         instances::{create::Wanted, parameters, settings::Settings},
         monitoring::selection::Watch,
     },
@@ -40,7 +41,10 @@ impl Handler<RestoreEtcdSnapshot> for Service {
     ) -> Result<RestoreEtcdSnapshotResponse, Error> {
         let source =
             InstanceId::parse(&request.instance_id).ok_or_else(|| Error::instance_not_found(&request.instance_id))?;
-        if request.new_instance.is_some() {
+        let mut client_ca = None;
+        if let Some(target) = &request.new_instance {
+            let there = Context { region: region_of(target, context).into(), ..context.clone() };
+            client_ca = self.ca_of_new_instance(&there, target.client_ca.as_ref(), "NewInstance.ClientCa")?;
             // The copy gets a new ID, so no statement about the source will apply to it.
             context.require_effect(Effect::COPIES_DATA, &context.instance(source.as_str()))?;
         }
@@ -66,7 +70,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
                 self.restore_in_place(context, &source, contents, &restore).await?;
                 source
             }
-            Some(target) => self.restore_to_new(context, target, contents, restore).await?,
+            Some(target) => self.restore_to_new(context, target, contents, restore, client_ca).await?,
         };
         Ok(RestoreEtcdSnapshotResponse { instance_id: instance_id.into() })
     }
@@ -167,8 +171,9 @@ impl Service {
         target: &EtcdRestoreTarget,
         contents: &Contents,
         restore: Restore,
+        client_ca: Option<RequestedCa>,
     ) -> Result<InstanceId, Error> {
-        let region = target.region.as_deref().filter(|region| !region.is_empty()).unwrap_or(&context.region);
+        let region = region_of(target, context);
         if !self.regions.iter().any(|known| known == region) {
             return Err(Error::wrong_value(region, "NewInstance.Region").expected_one_of(self.regions.as_slice()));
         }
@@ -181,7 +186,7 @@ impl Service {
         let like = spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
         let like = like.unwrap_or_default();
         let watch = if self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
-        let wanted = Wanted { spec, backup_password: None, watch };
+        let wanted = Wanted { spec, backup_password: None, watch, client_ca };
         self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot).await
     }
 
@@ -239,6 +244,10 @@ impl Service {
             hosting: base.hosting,
         })
     }
+}
+
+fn region_of<'a>(target: &'a EtcdRestoreTarget, context: &'a Context) -> &'a str {
+    target.region.as_deref().filter(|region| !region.is_empty()).unwrap_or(&context.region)
 }
 
 /// It would take no write.

@@ -19,7 +19,10 @@ use cetcd_store::{
 };
 use jiff::{SignedDuration, Timestamp};
 
-use super::revoke;
+use super::{
+    revoke,
+    user_ca::{self, USER_CA_PREFIX},
+};
 use crate::{
     Context, Handler, Service,
     changes::commit::store_error,
@@ -47,21 +50,24 @@ impl Handler<IssueEtcdCertificate> for Service {
             let unusable = |error| unusable(id, &error);
             let authority = Authority::from_pem(&all.authority.cert, &all.authority.key).map_err(unusable)?;
             let leaf = authority.issue_client(common_name.as_deref(), context.now, life);
-            let leaf = leaf.map_err(|error| bad_name(&error).unwrap_or_else(|| unusable(error)))?;
+            let leaf = leaf.map_err(|error| refusal(id, &error).unwrap_or_else(|| unusable(error)))?;
             let issued = IssuedCertificate {
                 serial: cetcd_pki::inspect(&leaf.cert_pem).map_err(unusable)?.serial,
                 common_name: common_name.clone(),
                 issued_at: context.now,
                 until: leaf.not_after,
-                authority: authority.info().key_id.clone(),
+                authority: user_ca::identity(&all, &all.authority).map_err(unusable)?,
                 revocation: None,
                 issued_by: Some(self.grantor(context)),
             };
             let trusted = trusted(id, &all)?;
-            let has_ended =
-                |known: &IssuedCertificate| known.until <= context.now || !trusted.contains(&known.authority);
+            // A user's CA can be supplied again. Its certificates then work again, and must still be listed or revoked.
+            let has_ended = |known: &IssuedCertificate| {
+                let is_gone = !trusted.contains(&known.authority) && !known.authority.starts_with(USER_CA_PREFIX);
+                known.until <= context.now || is_gone
+            };
             let (ended, good): (Vec<_>, Vec<_>) = self.issued(id).await?.into_iter().partition(has_ended);
-            if good.len() >= MOST {
+            if good.iter().filter(|known| trusted.contains(&known.authority)).count() >= MOST {
                 return Err(too_many(id));
             }
             // The CA must still be the one that issues.
@@ -76,7 +82,7 @@ impl Handler<IssueEtcdCertificate> for Service {
                 .take(cetcd_store::MAX_TXN_ITEMS / 2)
                 .fold(txn, |txn, known| txn.then(issued::forget(id, &known.serial)));
             let credential = EtcdCredential {
-                ca_cert: Some(all.trusted()),
+                ca_cert: Some(all.client_bundle()),
                 cert: Some(leaf.cert_pem),
                 key: Some(leaf.key_pem.to_string()),
             };
@@ -96,7 +102,13 @@ impl Handler<DescribeEtcdCertificates> for Service {
     ) -> Result<DescribeEtcdCertificatesResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let all = self.listed_certificates(&instance.id, context.now).await?;
-        Ok(DescribeEtcdCertificatesResponse { certificates: Some(all.into_iter().map(|one| one.shown).collect()) })
+        let issued = if instance.spec.cluster.security.https { self.certificates(&instance.id).await? } else { None };
+        let client_ca = issued.map(|issued| user_ca::describe(&issued.value)).transpose();
+        Ok(DescribeEtcdCertificatesResponse {
+            certificates: Some(all.into_iter().map(|one| one.shown).collect()),
+            client_ca: client_ca.map_err(|error| unusable(&instance.id, &error))?,
+            requested_ca_fingerprint: self.supplied_ca(&instance).await?.map(|ca| ca.chain_fingerprint),
+        })
     }
 }
 
@@ -173,8 +185,19 @@ impl Service {
     }
 }
 
-/// What is wrong with the name that was asked for, where that is why no certificate was issued.
-fn bad_name(error: &cetcd_pki::Error) -> Option<Error> {
+/// Why no certificate was issued, if the user can correct it.
+fn refusal(id: &InstanceId, error: &cetcd_pki::Error) -> Option<Error> {
+    if let cetcd_pki::Error::OutsideAuthority { not_before, not_after } = error {
+        return Some(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The CA of the instance `{id}` is valid only from {not_before} to {not_after}. If it is your own CA, supply a renewed one with RotateEtcdCredentials."
+            ),
+            format!(
+                "实例 `{id}` 的 CA 仅在 {not_before} 至 {not_after} 期间有效。若该 CA 由你提供，请通过 RotateEtcdCredentials 提供续期后的 CA。"
+            ),
+        ));
+    }
     let cetcd_pki::Error::InvalidCommonName { reason, .. } = error else { return None };
     Some(Error::new(
         Code::InvalidParameterValue,
@@ -183,10 +206,10 @@ fn bad_name(error: &cetcd_pki::Error) -> Option<Error> {
     ))
 }
 
-/// The keys of the CAs that members trust.
+/// The identities of the CAs that members trust.
 fn trusted(id: &InstanceId, all: &InstanceCertificates) -> Result<BTreeSet<String>, Error> {
-    let authorities = [Some(&all.authority), all.outgoing.as_ref()].into_iter().flatten();
-    let key = |ca: &KeyPair| cetcd_pki::inspect(&ca.cert).map(|info| info.key_id);
+    let authorities = [Some(&all.authority), all.incoming.as_ref(), all.outgoing.as_ref()].into_iter().flatten();
+    let key = |ca: &KeyPair| user_ca::identity(all, ca);
     authorities.map(key).collect::<Result<_, _>>().map_err(|error| unusable(id, &error))
 }
 

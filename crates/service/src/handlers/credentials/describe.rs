@@ -15,6 +15,7 @@ use cetcd_store::{
     records::{self, InstanceCertificates, Record},
 };
 
+use super::user_ca::identity;
 use crate::{Context, Handler, Service, changes::commit::ATTEMPTS};
 
 /// How long a response waits for its download to be recorded.
@@ -35,7 +36,7 @@ impl Handler<DescribeEtcdCredentials> for Service {
             self.record_download(&instance.id, all).await;
         }
         let credentials = issued.map(|Record { value: all, .. }| EtcdCredential {
-            ca_cert: Some(all.trusted()),
+            ca_cert: Some(all.client_bundle()),
             cert: Some(all.client.cert),
             key: Some(all.client.key),
         });
@@ -47,7 +48,8 @@ impl Service {
     /// Records that a user has the current `root` certificate, for the warning before it expires. Each certificate takes one
     /// write. A failure is only logged, because users need credentials even if the store is read-only.
     async fn record_download(&self, id: &InstanceId, all: &Record<InstanceCertificates>) {
-        let (Ok(client), Ok(authority)) = (inspect(&all.value.client.cert), inspect(&all.value.authority.cert)) else {
+        let (Ok(client), Ok(authority)) = (inspect(&all.value.client.cert), identity(&all.value, &all.value.authority))
+        else {
             return;
         };
         let download = IssuedCertificate {
@@ -55,7 +57,7 @@ impl Service {
             common_name: client.common_name,
             issued_at: client.not_before,
             until: client.not_after,
-            authority: authority.key_id,
+            authority,
             revocation: None,
             issued_by: None,
         };

@@ -72,7 +72,8 @@ impl Service {
             let id = &instance.id;
             let known = self.issued(id).await?;
             let Some(certificate) = known.iter().find(|one| one.serial == serial) else {
-                return Err(unknown(id, &serial));
+                let has_user_ca = !self.user_cas(&instance).await?.is_empty();
+                return Err(if has_user_ca { not_ours(id, &serial) } else { unknown(id, &serial) });
             };
             if let Some(number) = certificate.revocation {
                 return Ok(Some((instance.id, number)));
@@ -124,6 +125,18 @@ fn unknown(id: &InstanceId, serial: &str) -> Error {
         ),
         format!(
             "实例 `{id}` 没有序列号为 `{serial}` 的客户端证书：该证书从未签发，或早已到期。可通过 DescribeEtcdCertificates 查看证书列表。"
+        ),
+    )
+}
+
+fn not_ours(id: &InstanceId, serial: &str) -> Error {
+    Error::new(
+        Code::ResourceNotFound,
+        format!(
+            "cetcd has no record of a client certificate with the serial number `{serial}` for the instance `{id}`, so nothing was revoked. A certificate that your CA issued elsewhere works until it expires. To end its access, rotate to a CA with another key."
+        ),
+        format!(
+            "cetcd 没有为实例 `{id}` 签发序列号为 `{serial}` 的客户端证书的记录，因此未吊销任何证书。你的 CA 在别处签发的证书在到期前一直有效。如需终止其访问，请轮换到使用其他密钥的 CA。"
         ),
     )
 }

@@ -1,12 +1,21 @@
 //! RotateEtcdCredentials: a new CA and all that it issues, while the former is good for a while.
 
 use cetcd_api::{
-    Code, Error,
+    Code, Effect, Error,
     actions::{RotateEtcdCredentials, RotateEtcdCredentialsRequest, RotateEtcdCredentialsResponse},
 };
-use cetcd_core::{InstanceId, plan::overlap_end, status::Rotation, task::TaskKind};
+use cetcd_core::{Instance, InstanceId, plan::overlap_end, status::Rotation, task::TaskKind};
+use cetcd_store::{Compare, Op, records, user_ca};
 
-use crate::{Context, Handler, Service, handlers::lookup::time};
+use super::user_ca::RequestedCa;
+use crate::{
+    Context, Handler, Service,
+    changes::{
+        admission::Intent,
+        converge::{ChangeOptions, Secret},
+    },
+    handlers::lookup::time,
+};
 
 impl Handler<RotateEtcdCredentials> for Service {
     /// Begins a rotation, or ends the overlap of the last one at once. Where there is none to end, nothing changes.
@@ -15,27 +24,102 @@ impl Handler<RotateEtcdCredentials> for Service {
         context: &Context,
         request: RotateEtcdCredentialsRequest,
     ) -> Result<RotateEtcdCredentialsResponse, Error> {
-        let ends = request.end_overlap == Some(true);
+        let (id, ends) = (&request.instance_id, request.end_overlap == Some(true));
         let overlap_seconds = request.overlap_seconds.unwrap_or(self.overlap_seconds);
-        self.converge(context, &request.instance_id, TaskKind::RotateCredentials, |instance| {
-            let rotation = self.view.status(&instance.id).map_or_else(Rotation::default, |status| status.rotation);
-            let credentials = &mut instance.spec.requests.credentials;
-            match rotation.overlap_since {
-                Some(_) if ends => credentials.end_overlap = rotation.trust,
-                None if ends => {}
-                Some(since) => {
-                    return Err(overlaps(&instance.id, &time(overlap_end(since, credentials.overlap_seconds))));
-                }
-                None => {
-                    credentials.rotations += 1;
-                    credentials.overlap_seconds = overlap_seconds;
-                }
+        match (&request.client_ca, request.generated_ca == Some(true), ends) {
+            (Some(_), true, _) => return Err(Error::mutually_exclusive("ClientCa", "GeneratedCa")),
+            (Some(_), _, true) => return Err(Error::mutually_exclusive("ClientCa", "EndOverlap")),
+            (None, true, true) => return Err(Error::mutually_exclusive("GeneratedCa", "EndOverlap")),
+            (Some(input), false, false) => {
+                context.require_effect(Effect::CHOOSES_CA, &context.instance(id))?;
+                let ca = self.requested_ca(context, input, "ClientCa")?;
+                self.retry(id, || self.try_choose_ca(context, id, Some(&ca), overlap_seconds)).await?;
             }
-            Ok(())
-        })
-        .await?;
+            (None, true, false) => self.retry(id, || self.try_choose_ca(context, id, None, overlap_seconds)).await?,
+            (None, false, _) => {
+                let change = |instance: &mut Instance| {
+                    let rotation = self.rotation(&instance.id);
+                    let credentials = &mut instance.spec.requests.credentials;
+                    match rotation.overlap_since {
+                        Some(_) if ends => credentials.end_overlap = rotation.trust,
+                        None if ends => {}
+                        _ if credentials.user_ca => return Err(needs_choice(&instance.id)),
+                        _ => self.request_rotation(instance, overlap_seconds)?,
+                    }
+                    Ok(())
+                };
+                self.converge(context, id, TaskKind::RotateCredentials, change).await?;
+            }
+        }
         Ok(RotateEtcdCredentialsResponse {})
     }
+}
+
+impl Service {
+    fn rotation(&self, id: &InstanceId) -> Rotation {
+        self.view.status(id).map_or_else(Rotation::default, |status| status.rotation)
+    }
+
+    fn request_rotation(&self, instance: &mut Instance, overlap_seconds: u64) -> Result<(), Error> {
+        let credentials = &mut instance.spec.requests.credentials;
+        if let Some(since) = self.rotation(&instance.id).overlap_since {
+            return Err(overlaps(&instance.id, &time(overlap_end(since, credentials.overlap_seconds))));
+        }
+        credentials.rotations += 1;
+        credentials.overlap_seconds = overlap_seconds;
+        Ok(())
+    }
+
+    /// Requests a rotation to the user's CA `next`, or to a generated one. Returns `None` if another change was quicker.
+    async fn try_choose_ca(
+        &self,
+        context: &Context,
+        id: &str,
+        next: Option<&RequestedCa>,
+        overlap_seconds: u64,
+    ) -> Result<Option<()>, Error> {
+        let current = self.stored(context, id).await?;
+        let instance = &current.value;
+        let last = self.supplied_ca(instance).await?;
+        if last.as_ref().map(|ca| &ca.chain_fingerprint) == next.map(|next| &next.supplied.ca.chain_fingerprint) {
+            return Ok(Some(()));
+        }
+        let write = if let Some(next) = next {
+            let issued = self.certificates(&instance.id).await?;
+            next.require_fit(instance, issued.as_ref().map(|issued| &issued.value))?;
+            user_ca::put(&self.sealer, &instance.id, &next.supplied)
+        } else {
+            Op::delete(user_ca::key(&instance.id))
+        };
+        // Neither an open task nor an overlap can finish while the CA is expired.
+        let has_expired = last.is_some_and(|ca| !ca.validity.holds(context.now));
+        let change = |instance: &mut Instance| {
+            instance.spec.requests.credentials.user_ca = next.is_some();
+            if has_expired && self.rotation(&instance.id).overlap_since.is_some() {
+                instance.spec.requests.credentials.rotations += 1;
+                return Ok(());
+            }
+            self.request_rotation(instance, overlap_seconds)
+        };
+        // The CA is written only together with the instance.
+        let replaces = Compare::mod_revision(records::instance_key(&instance.id), current.revision);
+        let intent = if has_expired { Intent::ReplacesExpiredCa } else { Intent::Change };
+        let options = ChangeOptions { secret: Some(Secret { replaces, write }), intent, ..ChangeOptions::default() };
+        Ok(self.try_converge(context, id, TaskKind::RotateCredentials, change, options).await?.then_some(()))
+    }
+}
+
+/// A rotation that kept the CA would leave all its certificates valid, and one that replaced it would surprise the user.
+fn needs_choice(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` uses your own CA, so a rotation needs the next one. Supply it as `ClientCa` (--client-ca DIR), or set `GeneratedCa` (--generated-ca) to let cetcd generate one."
+        ),
+        format!(
+            "实例 `{id}` 使用你提供的 CA，轮换时须指定新的 CA。请通过 `ClientCa`（--client-ca DIR）提供，或设置 `GeneratedCa`（--generated-ca）由 cetcd 生成。"
+        ),
+    )
 }
 
 /// Credentials that were given out before the last rotation were promised to be good until then.

@@ -10,7 +10,7 @@ use cetcd_core::{
     network::{Networks, Vpc},
     task::TaskKind,
 };
-use cetcd_store::{Compare, Op, Store, Txn, records, retry};
+use cetcd_store::{Compare, Op, Store, Txn, records, retry, user_ca};
 use zeroize::Zeroizing;
 
 use super::{internet, parameters};
@@ -20,7 +20,10 @@ use crate::{
         commit::{ATTEMPTS, store_error},
         ownership,
     },
-    handlers::monitoring::selection::{self, Watch},
+    handlers::{
+        credentials::user_ca::RequestedCa,
+        monitoring::selection::{self, Watch},
+    },
 };
 
 /// What a creation asks for, checked.
@@ -31,6 +34,8 @@ pub(crate) struct Wanted {
     pub backup_password: Option<Zeroizing<String>>,
     /// Which Prometheus is to watch it.
     pub watch: Watch,
+    /// The user's own CA.
+    pub client_ca: Option<RequestedCa>,
 }
 
 impl Wanted {
@@ -80,7 +85,7 @@ impl Wanted {
             requests: Requests::default(),
             hosting: Hosting::Process,
         };
-        Ok(Self { spec, backup_password, watch: watch.flatten().unwrap_or_default() })
+        Ok(Self { spec, backup_password, watch: watch.flatten().unwrap_or_default(), client_ca: None })
     }
 }
 
@@ -90,7 +95,8 @@ impl Handler<CreateEtcdInstance> for Service {
         context: &Context,
         request: CreateEtcdInstanceRequest,
     ) -> Result<CreateEtcdInstanceResponse, Error> {
-        let wanted = Wanted::read(request, &context.region, &self.networks, &self.offered())?;
+        let client_ca = self.ca_of_new_instance(context, request.client_ca.as_ref(), "ClientCa")?;
+        let wanted = Wanted { client_ca, ..Wanted::read(request, &context.region, &self.networks, &self.offered())? };
         self.require_bucket(context, wanted.spec.cluster.backup.cos_bucket_name.as_deref())?;
         let id = self.create(context, &wanted, TaskKind::CreateInstance).await?;
         Ok(CreateEtcdInstanceResponse { instance_id: id.into() })
@@ -142,7 +148,7 @@ impl Service {
 
         let (monitor, extra) = self.choose(context, &wanted.watch).await?;
         let kubernetes = self.networks.vpc(&context.region, &wanted.spec.cluster.vpc_id).and_then(Vpc::on_kubernetes);
-        let instance = Instance {
+        let mut instance = Instance {
             id: InstanceId::draw(self.entropy.as_ref()),
             account: context.account.as_ref().to_owned(),
             region: context.region.as_ref().to_owned(),
@@ -155,6 +161,7 @@ impl Service {
                 requests: wanted.spec.requests.clone(),
             },
         };
+        instance.spec.requests.credentials.user_ca = wanted.client_ca.is_some();
         self.require_runtime(None, &instance.spec)?;
         if let Some(internet) = &instance.spec.cluster.internet {
             self.require_public_address(&instance, internet)?;
@@ -171,6 +178,10 @@ impl Service {
         if let Some(password) = &wanted.backup_password {
             let key = records::backup_password_key(&id);
             txn = txn.then(records::put_secret(&self.sealer, &key, password.as_bytes()));
+        }
+        if let Some(ca) = &wanted.client_ca {
+            ca.require_fit(&instance, None)?;
+            txn = txn.then(user_ca::put(&self.sealer, &id, &ca.supplied));
         }
         Ok(self.commit(extra.join(txn)).await?.then_some(id))
     }

@@ -91,9 +91,10 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
             ("New certificates were deployed to these members: {}.", "成员 {} 已更换证书。")
         }
         EventKind::AuthorityChanged => match AuthorityStep::named(detail) {
-            Some(AuthorityStep::Introduced) => {
-                ("A new CA was created. All members will be set up to trust it.", "已生成新的 CA，各成员将信任它。")
-            }
+            Some(AuthorityStep::Introduced) => (
+                "A new CA certificate was added. All members will be set up to trust it.",
+                "已加入新的 CA 证书，各成员将信任它。",
+            ),
             Some(AuthorityStep::PeersIntroduced) => (
                 "A separate CA was created for peer traffic, so that a client cannot impersonate a member. Each member \
                  will be restarted twice.",

@@ -1,0 +1,143 @@
+//! Accepts a user's own CA for an instance, and describes the CA in use.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use cetcd_api::{
+    Code, Effect, Error,
+    structures::{EtcdCa, EtcdCaInput},
+};
+use cetcd_core::{Instance, certificates::Validity, member::KeyPair};
+use cetcd_pki::{CaRefusal, CheckedCa, first_forbidden_name, inspect};
+use cetcd_store::{
+    records::InstanceCertificates,
+    user_ca::{self, SuppliedCa, UserCa},
+};
+
+use super::certificates::unusable;
+use crate::{Context, Service, changes::commit::store_error, handlers::lookup::time};
+
+/// Starts the identity of a user's CA. That of a generated CA is its key identifier.
+pub(super) const USER_CA_PREFIX: &str = "user:";
+
+/// A user's CA from a request. It is valid by itself, but may not fit the instance.
+pub(crate) struct RequestedCa {
+    pub supplied: SuppliedCa,
+    is_ed25519: bool,
+    /// The parameter's path, for messages.
+    parameter: &'static str,
+}
+
+impl RequestedCa {
+    /// Refuses a CA that cannot issue working certificates for `instance`. `issued` has the exact names of its members.
+    pub fn require_fit(&self, instance: &Instance, issued: Option<&InstanceCertificates>) -> Result<(), Error> {
+        let (id, cluster, parameter) = (&instance.id, &instance.spec.cluster, self.parameter);
+        if !cluster.security.https {
+            return Err(Error::new(
+                Code::InvalidParameterValue,
+                format!("`{parameter}` needs `Https`: without TLS, the instance has no client or server certificates."),
+                format!("`{parameter}` 需要开启 `Https`：未使用 TLS 的实例没有客户端证书和服务端证书。"),
+            ));
+        }
+        // Go verifies Ed25519 certificates since 1.13, and etcd 3.4 began with Go 1.12.
+        if self.is_ed25519 && cluster.version.minor < 5 {
+            return Err(Error::new(
+                Code::InvalidParameterValue,
+                format!("`{parameter}`: an Ed25519 CA needs etcd 3.5 or later. Use an RSA or ECDSA CA."),
+                format!("`{parameter}`：Ed25519 的 CA 需要 etcd 3.5 或更高版本。请使用 RSA 或 ECDSA 的 CA。"),
+            ));
+        }
+        // The controller checks the names again whenever it issues. Addresses are assigned only after creation.
+        let mut dns = vec!["localhost".to_owned(), format!("{id}.{}.cetcd.local", instance.region)];
+        dns.extend(instance.spec.hosting.kubernetes().map(|on| format!("{id}.{}.svc", on.namespace)));
+        dns.extend(cluster.custom_domains.iter().cloned());
+        let mut ips = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
+        ips.extend(&cluster.custom_ips);
+        for pairs in issued.iter().flat_map(|all| all.members.values()) {
+            let server = inspect(&pairs.server.cert).map_err(|error| unusable(id, &error))?;
+            dns.extend(server.dns);
+            ips.extend(server.ips);
+        }
+        let chain = format!("{}{}", self.supplied.ca.cert, self.supplied.ca.issuers);
+        let forbidden = first_forbidden_name(&chain, &dns, &ips).map_err(|error| unusable(id, &error))?;
+        forbidden.map_or(Ok(()), |name| Err(refused(parameter, &CaRefusal::NameExcluded { name })))
+    }
+}
+
+impl Service {
+    /// Reads and checks the CA in the request's `parameter`.
+    pub(super) fn requested_ca(
+        &self,
+        context: &Context,
+        input: &EtcdCaInput,
+        parameter: &'static str,
+    ) -> Result<RequestedCa, Error> {
+        let checked = CheckedCa::read(&input.certificate, &input.key, input.root.as_deref().unwrap_or(""), context.now);
+        let checked = checked.map_err(|refusal| refused(parameter, &refusal))?;
+        let ca = UserCa {
+            cert: checked.cert,
+            issuers: checked.issuers,
+            served_chain: checked.served_chain,
+            identity: format!("{USER_CA_PREFIX}{}", checked.identity),
+            chain_fingerprint: checked.chain_fingerprint,
+            validity: Validity { from: checked.not_before, until: checked.not_after },
+            supplied_by: self.grantor(context),
+        };
+        let supplied = SuppliedCa { ca, key: checked.key.to_string() };
+        Ok(RequestedCa { supplied, is_ed25519: checked.is_ed25519, parameter })
+    }
+
+    /// Authorizes and reads the CA that a request names for a new instance, if any.
+    pub(crate) fn ca_of_new_instance(
+        &self,
+        context: &Context,
+        input: Option<&EtcdCaInput>,
+        parameter: &'static str,
+    ) -> Result<Option<RequestedCa>, Error> {
+        let Some(input) = input else { return Ok(None) };
+        context.require_effect(Effect::CHOOSES_CA, &context.instance("*"))?;
+        self.requested_ca(context, input, parameter).map(Some)
+    }
+
+    /// The CA that was last supplied for the instance. A rotation to it may still be in progress.
+    pub(crate) async fn supplied_ca(&self, instance: &Instance) -> Result<Option<UserCa>, Error> {
+        if !instance.spec.requests.credentials.user_ca {
+            return Ok(None);
+        }
+        let supplied = user_ca::read(self.store.as_ref(), &self.sealer, &instance.id).await;
+        Ok(supplied.map_err(|error| store_error("read the user's CA", &error))?.map(|supplied| supplied.ca))
+    }
+
+    /// The user's CAs that members trust or are about to trust.
+    pub(crate) async fn user_cas(&self, instance: &Instance) -> Result<Vec<UserCa>, Error> {
+        let mut all = self.certificates(&instance.id).await?.map(|all| all.value.user_cas).unwrap_or_default();
+        let next = self.supplied_ca(instance).await?.filter(|next| !all.contains(next));
+        all.extend(next);
+        Ok(all)
+    }
+}
+
+/// The name under which issued certificates record `ca`.
+pub(super) fn identity(all: &InstanceCertificates, ca: &KeyPair) -> cetcd_pki::Result<String> {
+    all.user_ca(ca).map_or_else(|| Ok(inspect(&ca.cert)?.key_id), |user| Ok(user.identity.clone()))
+}
+
+/// The CA that issues client certificates.
+pub(super) fn describe(all: &InstanceCertificates) -> cetcd_pki::Result<EtcdCa> {
+    let (info, user) = (inspect(&all.authority.cert)?, all.user_ca(&all.authority));
+    Ok(EtcdCa {
+        source: if user.is_some() { "user" } else { "cetcd" }.to_owned(),
+        subject: info.subject,
+        chain_fingerprint: user.map_or(&info.fingerprint, |user| &user.chain_fingerprint).clone(),
+        fingerprint: info.fingerprint,
+        expires_at: time(user.map_or(info.not_after, |user| user.validity.until)),
+    })
+}
+
+fn refused(parameter: &str, refusal: &CaRefusal) -> Error {
+    let (english, chinese) = refusal.texts();
+    Error::new(
+        Code::InvalidParameterValue,
+        format!("`{parameter}` cannot be used. {english}"),
+        format!("无法使用 `{parameter}`。{chinese}"),
+    )
+}
