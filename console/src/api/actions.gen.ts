@@ -17,7 +17,7 @@ import type {
   EtcdBackup,
   EtcdBackupPolicy,
   EtcdBackupSettings,
-  EtcdCertificate,
+  EtcdCa, EtcdCaInput, EtcdCertificate,
   EtcdCondition,
   EtcdCredential,
   EtcdDeletedInstance,
@@ -194,6 +194,7 @@ export interface CreateEtcdInstanceRequest {
   DiskSize?: number | null
   DeletionProtection?: boolean | null
   AllowedNetworks?: string[] | null
+  ClientCa?: EtcdCaInput | null
   DryRun?: boolean | null
 }
 
@@ -461,6 +462,8 @@ export interface DescribeEtcdCertificatesRequest {
 
 export interface DescribeEtcdCertificatesResponse {
   Certificates?: EtcdCertificate[] | null
+  ClientCa?: EtcdCa | null
+  RequestedCaFingerprint?: string | null
   RequestId: string
 }
 
@@ -1321,6 +1324,8 @@ export interface RotateEtcdCredentialsRequest {
   InstanceId: string
   OverlapSeconds?: number | null
   EndOverlap?: boolean | null
+  ClientCa?: EtcdCaInput | null
+  GeneratedCa?: boolean | null
   DryRun?: boolean | null
 }
 

@@ -162,6 +162,20 @@ export interface EtcdBackupSettings {
   CosBucketName?: string | null
 }
 
+export interface EtcdCa {
+  Source: string
+  Subject: string
+  Fingerprint: string
+  ChainFingerprint: string
+  ExpiresAt: string
+}
+
+export interface EtcdCaInput {
+  Certificate: string
+  Key: string
+  Root?: string | null
+}
+
 export interface EtcdCertificate {
   SerialNumber: string
   CommonName: string

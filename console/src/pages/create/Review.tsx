@@ -3,6 +3,7 @@ import { useT, type Translate } from '../../i18n'
 import { useSession } from '../../session'
 import { Code } from '../../ui/Copy'
 import { Tabs } from '../../ui/Tabs'
+import { PLACEHOLDER } from '../ca'
 import { NEW, NONE, type Watch } from '../prometheus'
 import { toRequest, type Draft } from './request'
 
@@ -11,7 +12,7 @@ export function Review({ draft }: { draft: Draft }) {
   const t = useT()
   const region = useSession()?.region ?? ''
   // A password is no matter for whoever looks over a shoulder, nor for code that is kept.
-  const request = toRequest({ ...draft, watch: { ...draft.watch, password: '…' } })
+  const request = toRequest({ ...draft, ca: draft.ca && PLACEHOLDER, watch: { ...draft.watch, password: '…' } })
   const onOff = (value: boolean) => t(value ? 'common.on' : 'common.off')
   const facts: [string, string][] = [
     [t('form.name'), draft.name],
@@ -23,10 +24,13 @@ export function Review({ draft }: { draft: Draft }) {
     [t('form.subnets'), draft.subnets.join(', ')],
     [t('form.https'), onOff(draft.https)],
     [t('form.clientCertAuth'), onOff(draft.https && draft.clientCertAuth)],
+    [t('ca.own'), onOff(request.ClientCa !== undefined)],
     [t('watching.title'), watchedBy(draft.watch, t)],
     [t('facts.protection'), onOff(draft.protection)],
   ]
-  const call = { action: 'CreateEtcdInstance', request: { ...request }, region, origin: location.origin, extension: false }
+  // tccli does not know `ClientCa`.
+  const extension = request.ClientCa !== undefined
+  const call = { action: 'CreateEtcdInstance', request: { ...request }, region, origin: location.origin, extension }
   return (
     <>
       <dl className="facts">

@@ -1,6 +1,6 @@
 // From what was filled in to CreateEtcdInstance's request.
 
-import type { CreateEtcdInstanceRequest } from '../../api/types'
+import type { CreateEtcdInstanceRequest, EtcdCaInput } from '../../api/types'
 import { given, numberOf } from '../../ui/useForm'
 import { NONE, toMonitorSettings, UNWATCHED, type Watch } from '../prometheus'
 
@@ -17,6 +17,7 @@ export interface Draft {
   subnets: string[]
   https: boolean
   clientCertAuth: boolean
+  ca: EtcdCaInput | undefined
   compactionMode: string
   compactionRetention: string
   backupInterval: string
@@ -38,6 +39,7 @@ export const EMPTY: Draft = {
   subnets: [],
   https: true,
   clientCertAuth: true,
+  ca: undefined,
   compactionMode: 'periodic',
   compactionRetention: '',
   backupInterval: '',
@@ -73,6 +75,7 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
     EtcdVersion: draft.version,
     Size: draft.size,
     ...given({ Description: draft.description, DiskSize: numberOf(draft.diskSize) }),
+    ...given({ ClientCa: draft.https && draft.ca ? given({ ...draft.ca }) : undefined }),
     AdvancedSettings: advanced,
     DeletionProtection: draft.protection,
   } as CreateEtcdInstanceRequest
@@ -82,7 +85,7 @@ export function toRequest(draft: Draft): CreateEtcdInstanceRequest {
 export const STEPS = [
   { key: 'cluster', paths: ['Name', 'Description', 'EtcdVersion', 'Size'] },
   { key: 'network', paths: ['VpcId', 'ServiceSubnetId', 'SubnetIds', 'AdvancedSettings.CustomDomains', 'AdvancedSettings.CustomIPs'] },
-  { key: 'options', paths: ['AdvancedSettings', 'DiskSize', 'DeletionProtection'] },
+  { key: 'options', paths: ['AdvancedSettings', 'ClientCa', 'DiskSize', 'DeletionProtection'] },
   { key: 'review', paths: [] },
 ] as const
 

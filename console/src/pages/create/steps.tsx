@@ -8,6 +8,7 @@ import { Select } from '../../ui/Select'
 import { Alert } from '../../ui/Notice'
 import { Input, Textarea } from '../../ui/Input'
 import { Checkbox } from '../../ui/td'
+import { OwnCa } from '../OwnCa'
 import { PrometheusChoice } from '../PrometheusChoice'
 import { SubnetChoice } from '../SubnetChoice'
 import { DuplicateName } from './DuplicateName'
@@ -175,6 +176,7 @@ export function OptionsStep({ draft, set, problem }: Props) {
         </Checkbox>
       </div>
       {!draft.https && <Alert theme="warning" message={t('create.plainHint')} />}
+      {draft.https && <OwnCa value={draft.ca} onChange={(ca) => set({ ca })} problem={problem} />}
       <div className="row">
         <Field label={t('compaction.mode')}>
           {(control) => (

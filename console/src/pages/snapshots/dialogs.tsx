@@ -1,7 +1,7 @@
 import { useNavigate } from '@tanstack/react-router'
 import { useState } from 'react'
 import { useChange } from '../../api/queries'
-import type { Etcd } from '../../api/types'
+import type { Etcd, EtcdCaInput } from '../../api/types'
 import { useT } from '../../i18n'
 import { Confirm } from '../../ui/Confirm'
 import { Field } from '../../ui/Field'
@@ -10,6 +10,8 @@ import { Select } from '../../ui/Select'
 import { Alert } from '../../ui/Notice'
 import { Input } from '../../ui/Input'
 import { given, numberOf, useForm } from '../../ui/useForm'
+import { isComplete } from '../ca'
+import { OwnCa } from '../OwnCa'
 import type { Policy, Snapshot } from './backups'
 
 interface Props {
@@ -180,6 +182,7 @@ export function RestoreSnapshot({ instance, snapshot, onClose }: RestoreProps) {
   const navigate = useNavigate()
   const [where, setWhere] = useState('new')
   const [name, setName] = useState(`${instance.Name}-restored`.slice(0, 60))
+  const [ca, setCa] = useState<EtcdCaInput>()
   const inPlace = where === 'place'
   return (
     <Confirm
@@ -188,12 +191,13 @@ export function RestoreSnapshot({ instance, snapshot, onClose }: RestoreProps) {
       {...(inPlace ? { name: instance.Name } : {})}
       action={t('snapshots.restore')}
       danger={inPlace}
+      disabled={!inPlace && ca !== undefined && !isComplete(ca)}
       onClose={onClose}
       onConfirm={async () => {
         const answer = await change('RestoreEtcdSnapshot', {
           InstanceId: instance.InstanceId,
           SnapshotName: snapshot.Name,
-          ...(inPlace ? {} : { NewInstance: { Name: name.trim() } }),
+          ...(inPlace ? {} : { NewInstance: { Name: name.trim(), ...given({ ClientCa: ca }) } }),
         })
         await navigate({ to: '/instances/$id', params: { id: String(answer['InstanceId'] ?? instance.InstanceId) } })
       }}
@@ -214,9 +218,12 @@ export function RestoreSnapshot({ instance, snapshot, onClose }: RestoreProps) {
       {inPlace ? (
         <Alert theme="warning" message={t('snapshots.replaced')} />
       ) : (
-        <Field label={t('snapshots.newName')}>
-          {(control) => <Input {...control} value={name} onChange={setName} />}
-        </Field>
+        <>
+          <Field label={t('snapshots.newName')}>
+            {(control) => <Input {...control} value={name} onChange={setName} />}
+          </Field>
+          <OwnCa value={ca} onChange={setCa} />
+        </>
       )}
     </Confirm>
   )

@@ -1,11 +1,13 @@
 // The certificates and snapshot shares that still work after a user or role was deleted.
 
 import type { DeleteUserResponse } from '../../api/types'
-import { useT } from '../../i18n'
+import { type Key, useT } from '../../i18n'
 import { Alert } from '../../ui/Notice'
 import { Scrolling, Table } from '../../ui/Table'
 
 export type Deleted = Pick<DeleteUserResponse, 'RemainingAccess' | 'RemainingAccessCount'>
+
+const TYPES: Record<string, Key> = { certificate: 'remaining.certificate', ca: 'remaining.ca' }
 
 export function Remaining({ deleted }: { deleted: Deleted }) {
   const t = useT()
@@ -24,7 +26,7 @@ export function Remaining({ deleted }: { deleted: Deleted }) {
             columns={[
               {
                 title: t('remaining.type'),
-                cell: (row) => t(row.Type === 'certificate' ? 'remaining.certificate' : 'remaining.share'),
+                cell: (row) => t(TYPES[row.Type] ?? 'remaining.share'),
               },
               { title: t('nav.region'), cell: (row) => row.Region },
               { title: t('column.instance'), className: 'mono', cell: (row) => row.InstanceId },
