@@ -297,6 +297,7 @@ export interface DeleteAccessKeyResponse {
 
 export interface DeleteEtcdInstanceRequest {
   InstanceId: string
+  DiscardData?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -558,6 +559,9 @@ export interface DescribeEtcdHealthResponse {
   StaleSince?: string | null
   DataLost: boolean
   SharedHosts?: EtcdSharedHost[] | null
+  Hibernation?: string | null
+  FinalBackup?: string | null
+  FinalBackupComplete?: boolean | null
   RequestId: string
 }
 

@@ -37,7 +37,7 @@ export function useRead<A extends ActionName>(
 
 /** Instances that are on their way to another state. */
 export function isChanging(status: string): boolean {
-  return !['running', 'abnormal', 'isolated'].includes(status)
+  return !['running', 'abnormal', 'isolated', 'hibernated'].includes(status)
 }
 
 async function everyInstance(signal: AbortSignal): Promise<Etcd[]> {

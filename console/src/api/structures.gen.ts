@@ -213,6 +213,7 @@ export interface EtcdHealthSummary {
   DatabaseSize?: number | null
   StaleSince?: string | null
   PublicEndpoint?: string | null
+  Hibernation?: string | null
 }
 
 export interface EtcdKey {

@@ -1,8 +1,10 @@
-import { useChange } from '../api/queries'
+import { useState } from 'react'
+import { useChange, useHealth } from '../api/queries'
 import type { Etcd } from '../api/types'
 import { useT } from '../i18n'
 import { Confirm } from '../ui/Confirm'
 import { Alert } from '../ui/Notice'
+import { Checkbox } from '../ui/td'
 
 interface Props {
   instance: Etcd
@@ -15,6 +17,9 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
   const t = useT()
   const change = useChange()
   const id = instance.InstanceId
+  const health = useHealth(id).data
+  const lacksBackup = health?.Hibernation === 'hibernated' && !health.FinalBackupComplete
+  const [discards, setDiscards] = useState(false)
   if (instance.DeletionProtection) {
     return (
       <Confirm
@@ -35,11 +40,16 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       danger
       onClose={onClose}
       onConfirm={async () => {
-        await change('DeleteEtcdInstance', { InstanceId: id })
+        await change('DeleteEtcdInstance', discards ? { InstanceId: id, DiscardData: true } : { InstanceId: id })
         onDeleted?.()
       }}
     >
       <Alert theme="warning" message={t('delete.lost', { id, members: instance.Members?.length ?? 0 })} />
+      {lacksBackup && (
+        <Checkbox checked={discards} onChange={setDiscards}>
+          {t('delete.discard')}
+        </Checkbox>
+      )}
     </Confirm>
   )
 }

@@ -14,10 +14,13 @@ export const GRADES = [
   { name: 'info', label: 'fleet.info', tone: 'busy' },
   { name: 'unknown', label: 'fleet.unknown', tone: 'idle' },
   { name: 'well', label: 'instances.well', tone: 'good' },
+  { name: 'hibernated', label: 'status.hibernated', tone: 'idle' },
 ] as const
 
 export function grade({ health }: Row): string {
-  return health?.Severity || (health?.Healthy ? 'well' : 'unknown')
+  if (health?.Severity) return health.Severity
+  if (health?.Healthy) return 'well'
+  return health?.Hibernation ? 'hibernated' : 'unknown'
 }
 
 const rank = (row: Row) => GRADES.findIndex(({ name }) => name === grade(row))

@@ -14,6 +14,7 @@ const INSTANCE: Record<string, Tone> = {
   deleting: 'busy',
   abnormal: 'bad',
   isolated: 'warn',
+  hibernated: 'idle',
 }
 const MEMBER: Record<string, Tone> = {
   Running: 'good',

@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cetcd_core::condition::ConditionKind;
+use cetcd_core::{condition::ConditionKind, hibernation};
 use cetcd_monitor::Monitor;
 use cetcd_store::view::View;
 use jiff::Timestamp;
@@ -58,8 +58,11 @@ impl Source for Instances {
         let all = self.monitor.all_conditions(&instance, now);
         // What is not known yet after a start was wrong when it was last known.
         let Some(condition) = all.iter().find(|condition| condition.kind == alert.kind) else {
-            // This condition is absent if `tls.cert` is no longer set.
-            return alert.kind == ConditionKind::ApiCertificateValid && !all.is_empty();
+            // These conditions are absent once `tls.cert` is no longer set, or once the instance has woken.
+            let is_optional =
+                matches!(alert.kind, ConditionKind::ApiCertificateValid | ConditionKind::HibernatedDataPresent);
+            let is_dormant = self.view.status(&alert.instance).is_some_and(|status| status.is_dormant());
+            return (is_optional && !all.is_empty()) || (is_dormant && !hibernation::applies(alert.kind));
         };
         if condition.holds {
             self.monitor.may_report_that_it_holds(&alert.instance, alert.kind, now)

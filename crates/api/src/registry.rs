@@ -107,6 +107,7 @@ macro_rules! for_each_action {
             GetRole,
             GetSecurityLastUsed,
             GetUser,
+            HibernateEtcdInstance,
             IssueEtcdCertificate,
             ListAccessKeys,
             ListAttachedGroupPolicies,
@@ -149,6 +150,7 @@ macro_rules! for_each_action {
             UpdateUser,
             UpgradeEtcdInstance,
             VerifyEtcdSnapshot,
+            WakeEtcdInstance,
         }
     };
 }

@@ -113,6 +113,22 @@ pub fn change<A: Action>(client: &Client, id: &str, request: &impl RequestOf<A>,
     wait_with_bar(client, id, wait, &before, &ProgressBar::hidden(), |_| Ok(()))
 }
 
+/// Like [`change`]. If the request only repeats that of an open task of `task_type`, waits for that task instead.
+pub fn change_or_join<A: Action>(
+    client: &Client,
+    id: &str,
+    task_type: &str,
+    request: &impl RequestOf<A>,
+    wait: &Wait,
+) -> Result<()> {
+    let mut before = Before::of(client, id)?;
+    client.call(request)?;
+    for task in tasks(client, id)?.iter().filter(|task| task.task_type == task_type && task.life_state == "process") {
+        before.0.retain(|known| *known != task.task_id);
+    }
+    wait_with_bar(client, id, wait, &before, &ProgressBar::hidden(), |_| Ok(()))
+}
+
 /// The tasks of an instance that there were before a change was asked for.
 #[derive(Debug, Default)]
 pub struct Before(Vec<String>);

@@ -34,6 +34,12 @@ pub struct Ctl {
 pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let client = &Client::open(global)?;
     let instance = client.instance(&ctl.id)?;
+    anyhow::ensure!(
+        instance.status != "hibernated",
+        "{} is hibernated. Wake it first: `cetcd wake {}`",
+        ctl.id,
+        instance.instance_id
+    );
     let version: EtcdVersion = instance.version.parse()?;
     // Any user of the API runs this command, also one who may not read the service's data directory.
     let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();

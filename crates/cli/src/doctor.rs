@@ -320,9 +320,12 @@ fn service(global: &Global, settings: &Settings) -> Result<Found> {
         }
     }
     let well = all.iter().filter(|one| one.healthy).count();
+    let hibernated =
+        all.iter().filter(|one| !one.healthy && one.hibernation.is_some() && one.severity.is_empty()).count();
+    let others = if hibernated == 0 { String::new() } else { format!(" ({hibernated} hibernated)") };
     Ok(Found::of(
-        well == all.len(),
-        format!("the service responds, and {well} of {} instances are healthy", all.len()),
+        well + hibernated == all.len(),
+        format!("the service responds, and {well} of {} instances are healthy{others}", all.len()),
         "see `cetcd status`",
     ))
 }

@@ -51,6 +51,9 @@ pub struct Delete {
     /// Turn off deletion protection first
     #[arg(long)]
     unprotect: bool,
+    /// Delete a hibernated instance even if its final backup is missing or lacks the last writes
+    #[arg(long)]
+    discard_data: bool,
     /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
@@ -98,7 +101,7 @@ fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
         let health = match summary {
             Some(summary) if !summary.trouble.is_empty() => summary.trouble.as_str(),
             Some(summary) if summary.healthy => "healthy",
-            _ => "unknown",
+            _ => summary.and_then(|summary| summary.hibernation.as_deref()).unwrap_or("unknown"),
         };
         let public = summary.and_then(|summary| summary.public_endpoint.clone());
         let addresses = Addresses::from_summary(instance, public, is_on_server);
@@ -129,7 +132,10 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
     let internet = client.call(&DescribeEtcdInternetRequest { instance_id: id.into() })?;
     let mut data = instance.json().clone();
-    data["Health"] = pick!(health; healthy, conditions, activity, shared_hosts).into_iter().collect();
+    data["Health"] =
+        pick!(health; healthy, conditions, activity, shared_hosts, hibernation, final_backup, final_backup_complete)
+            .into_iter()
+            .collect();
     data["Internet"] =
         pick!(internet; enabled, open, endpoint, address_detected, allowed_networks, reason).into_iter().collect();
     if format == Format::Table {
@@ -157,7 +163,11 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     let rows = members.iter().map(|member| cells!(member; name, status, version, zone).into()).collect();
     print(format, &data, &["member", "status", "version", "zone"], rows)?;
     if format == Format::Table {
-        print_health(&health, &members.iter().map(|member| member.status.as_str()).collect::<Vec<_>>())?;
+        print_health(
+            &instance.instance_id,
+            &health,
+            &members.iter().map(|member| member.status.as_str()).collect::<Vec<_>>(),
+        )?;
     }
     Ok(())
 }
@@ -167,7 +177,10 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
     if delete.unprotect {
         client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
     }
-    client.call(&DeleteEtcdInstanceRequest { instance_id: delete.id.clone() })?;
+    client.call(&DeleteEtcdInstanceRequest {
+        instance_id: delete.id.clone(),
+        discard_data: delete.discard_data.then_some(true),
+    })?;
     if delete.no_wait {
         return Ok(());
     }

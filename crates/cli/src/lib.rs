@@ -21,6 +21,7 @@ mod events;
 mod exit;
 mod follow;
 mod help;
+mod hibernate;
 mod instances;
 mod internet;
 mod keys;
@@ -260,6 +261,8 @@ enum Command {
     #[command(flatten)]
     Operate(operate::Operate),
     #[command(flatten)]
+    Hibernation(hibernate::Hibernation),
+    #[command(flatten)]
     Inspect(members::Inspect),
     /// Check this server's clock, disks, limits, store, backups, versions and ports
     Doctor(doctor::Doctor),
@@ -414,6 +417,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Apply(file) => apply::apply(&Client::open(&global)?, &file, global.output)?,
         Command::Diff(file) => return apply::diff(&Client::open(&global)?, &file, global.output),
         Command::Modify(modify) => modify::run(&Client::open(&global)?, &modify)?,
+        Command::Hibernation(command) => hibernate::run(&Client::open(&global)?, &command)?,
         Command::Operate(command) => operate::run(&Client::open(&global)?, &command)?,
         Command::Inspect(command) => members::run(&Client::open(&global)?, &command, global.output)?,
         Command::Quota => offers::quota(&Client::open(&global)?, global.output)?,

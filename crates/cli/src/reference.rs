@@ -45,7 +45,11 @@ mod tests {
         let (id, cancel) = (InstanceId::parse("etcd-abcd1234").unwrap(), Cancel { task: "task".to_owned() });
         let steps = [Wait, ReadLogs, Renew, Resume, SupplyPassword, cancel, Recover, Restore, Unprotect, Delete];
         let without_backup = [None, Some("nightly".to_owned())].map(|snapshot| RestoreWithoutBackup { snapshot });
-        let before_backup = [RecoverBeforeRestore, CancelRestore { task: "task".to_owned() }];
+        let before_backup = [
+            RecoverBeforeRestore,
+            CancelRestore { task: "task".to_owned() },
+            CancelHibernation { task: "task".to_owned() },
+        ];
         for step in steps.into_iter().chain(without_backup).chain(before_backup) {
             let line = step.command(&id);
             help::command().try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));

@@ -108,7 +108,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
                 inform!("{error:#}\n{id}: trying an older snapshot");
                 if wanted.new.is_some() {
                     // This command created it a moment ago, and it never got any data.
-                    there.confirmed().call(&DeleteEtcdInstanceRequest { instance_id: restored })?;
+                    there.confirmed().call(&DeleteEtcdInstanceRequest { instance_id: restored, discard_data: None })?;
                 }
                 tried.push(name);
             }

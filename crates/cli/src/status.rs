@@ -53,6 +53,8 @@ enum State {
     Running,
     /// The instance has no health problems
     Healthy,
+    /// The instance has the status `hibernated`
+    Hibernated,
     /// No change is in progress
     Idle,
     /// The last change has succeeded. The command fails if that change failed
@@ -92,7 +94,7 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
         let trouble = match health {
             Some(health) if !health.trouble.is_empty() => health.trouble.as_str(),
             Some(health) if health.healthy => "healthy",
-            _ => "not observed yet",
+            _ => health.and_then(|health| health.hibernation.as_deref()).unwrap_or("not observed yet"),
         };
         let severity = health.map_or("", |health| health.severity.as_str());
         rows.push([one.name.as_str(), &one.instance_id, &one.status, severity, trouble].map(str::to_owned).to_vec());
@@ -107,7 +109,15 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
         for (one, health) in observed.filter(|(_, health)| !health.trouble.is_empty()).take(MOST_EXPLAINED) {
             say!("\n{}: {}\n  $ {}", one.name, health.reason, health.next_command)?;
         }
-        inform!("{} of {} instances are healthy. Run `cetcd status NAME` for details.", all.len() - unwell, all.len());
+        let hibernated = match all.iter().filter(|(one, _)| one.status == "hibernated").count() {
+            0 => String::new(),
+            count => format!(" ({count} hibernated)"),
+        };
+        inform!(
+            "{} of {} instances are healthy{hibernated}. Run `cetcd status NAME` for details.",
+            all.len() - unwell,
+            all.len()
+        );
     }
     Ok(())
 }
@@ -136,7 +146,7 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
         say!("\nThe last change ({kind}) failed at {at}\n  {}\n  Next: cetcd events {id}", trouble(client, task)?)?;
     }
     let statuses: Vec<&str> = members.members.iter().flatten().map(|member| member.status.as_str()).collect();
-    if print_health(&health, &statuses)? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
+    if print_health(&id, &health, &statuses)? && failed.is_none() { say!("\nNo problems found.") } else { Ok(()) }
 }
 
 /// The newest task that changes the instance.
@@ -145,7 +155,10 @@ fn last_change(client: &Client, id: &str) -> Result<Option<Reply<EtcdTaskInfo>>>
 }
 
 /// Prints what is being done, what is wrong and what to do about it. Answers whether nothing is wrong.
-pub fn print_health(health: &DescribeEtcdHealthResponse, statuses: &[&str]) -> Result<bool> {
+pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&str]) -> Result<bool> {
+    if let Some(hibernated) = super::hibernate::describe(id, health) {
+        say!("\n{hibernated}")?;
+    }
     for host in health.shared_hosts.iter().flatten() {
         say!("\n{}", host.summary)?;
     }
@@ -195,15 +208,19 @@ pub fn wait(client: &Client, wait: &Wait) -> Result<()> {
 /// What is not as it is waited for; `None` where all is.
 fn missing(client: &Client, wait: &Wait) -> Result<Option<String>> {
     match wait.state {
-        State::Running => {
+        State::Running | State::Hibernated => {
+            let wanted = if wait.state == State::Running { "running" } else { "hibernated" };
             let status = client.instance(&wait.id)?.status.clone();
-            Ok((status != "running").then(|| format!("its status is {status}")))
+            Ok((status != wanted).then(|| format!("its status is {status}")))
         }
         State::Healthy => {
             let health = client.call(&DescribeEtcdHealthRequest { instance_id: wait.id.clone() })?;
             let broken = health.conditions.iter().flatten().find(|condition| !condition.holds);
-            let reason =
-                || broken.map_or_else(|| "its health has not been checked yet".to_owned(), |one| one.reason.clone());
+            let reason = || match (broken, &health.hibernation) {
+                (Some(condition), _) => condition.reason.clone(),
+                (None, Some(state)) => format!("it is {state}"),
+                (None, None) => "its health has not been checked yet".to_owned(),
+            };
             Ok((!health.healthy).then(reason))
         }
         State::Task => match last_change(client, &client.instance(&wait.id)?.instance_id)? {

@@ -22,6 +22,8 @@ pub fn of_task(task: &EtcdTaskInfo) -> String {
         "move_leader" => "Transfer leadership",
         "defragment_members" => "Defragment members",
         "compact_history" => "Compact history",
+        "hibernate_instance" => "Hibernate",
+        "wake_instance" => "Wake",
         // A newer service may have tasks that this release does not know.
         other => other,
     };
@@ -114,6 +116,8 @@ mod tests {
             TaskKind::RotateCredentials,
             TaskKind::EnableInternet,
             TaskKind::DisableInternet,
+            TaskKind::HibernateInstance,
+            TaskKind::WakeInstance,
         ] {
             assert_ne!(
                 of_task(&EtcdTaskInfo { task_type: kind.as_str().to_owned(), ..Default::default() }),

@@ -2,6 +2,7 @@
 
 mod auth;
 mod endpoint;
+mod hibernation;
 pub(crate) mod job;
 mod maintenance;
 mod members;
@@ -122,6 +123,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         }
         Action::InstallVersion
         | Action::TakeUpgradeSnapshot
+        | Action::TakeFinalBackup
         | Action::Compact
         | Action::Defragment { .. }
         | Action::FinishJob { .. } => Err(Error::WrongExecutor { action: action.name() }),
@@ -149,6 +151,8 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::RestoreMembers { ordinals } => staging::swap(world, subject, ordinals).await,
         Action::LatchRestored { cluster_id } => restore::latch(world, subject, *cluster_id).await,
         Action::CheckRestored => restore::check(world, subject).await,
+        Action::RecordHibernation { stage } => hibernation::record(world, subject, *stage).await,
+        Action::ShutDownMembers { ordinals } => hibernation::shut_down(world, subject, ordinals).await,
         Action::RemoveEndpoint => Ok(world.endpoints.remove(&instance.id).await?),
         Action::StopMembers { ordinals } => {
             let stop = |ordinal: &u32| world.members.stop(&instance.id, *ordinal, Stop::AtOnce);

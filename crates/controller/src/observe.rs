@@ -138,6 +138,7 @@ pub(crate) async fn observe(
     Ok(Observed {
         drift: objects.and_then(|objects| objects.drift(Layout { instance, status, members: &members })),
         draining: objects.map(|objects| objects.draining()).unwrap_or_default(),
+        terminating_claims: objects.map(|objects| objects.terminating_claims()).unwrap_or_default(),
         credentials: complete && !status.members.is_empty(),
         issued: certificates.as_ref().map_or_else(Issued::default, |c| c.read.issued(instance, status)),
         installed: unobserved.is_some() || world.software.has(status.version(&instance.spec)).await?,
@@ -322,7 +323,10 @@ async fn observe_disks(
     membership: Option<&[Peer]>,
     known: &mut BTreeMap<u32, Identity>,
 ) -> Vec<(u32, Identity)> {
-    if instance.spec.requests.deleting || !(status.cluster_id.is_some() || status.may_have_formed) {
+    if instance.spec.requests.deleting
+        || status.is_dormant()
+        || !(status.cluster_id.is_some() || status.may_have_formed)
+    {
         return Vec::new();
     }
     let is_of_it = |identity: &Identity| status.cluster_id.is_none_or(|cluster_id| identity.cluster_id == cluster_id);
@@ -375,7 +379,11 @@ async fn observe_survivors(
     members: &[ObservedMember],
     certificates: Option<&Certificates>,
 ) -> Vec<SurvivorState> {
-    if status.cluster_id.is_none() || instance.spec.requests.deleting || members.iter().any(|m| m.serving().is_some()) {
+    if status.cluster_id.is_none()
+        || status.is_dormant()
+        || instance.spec.requests.deleting
+        || members.iter().any(|m| m.serving().is_some())
+    {
         return Vec::new();
     }
     let with_data = members.iter().filter(|member| !member.data.is_absent());

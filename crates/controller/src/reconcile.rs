@@ -184,7 +184,7 @@ impl Reconciler {
             Err(error) => return Err(error),
         };
         let took = self.world.clock.now().duration_since(began).as_secs_f64();
-        self.metrics.saw(&self.id, status.value.phase, &observed.issued, took);
+        self.metrics.saw(&self.id, status.value.shown_phase(), &observed.issued, took);
         let Decision { rule, because, step, .. } = decision;
         let rule = rule.map_or("", |rule| rule.name);
         match step {

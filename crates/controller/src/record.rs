@@ -7,7 +7,7 @@ use cetcd_core::{
     certificates::Handover,
     condition::{self, ConditionKind},
     event::{self, Event},
-    health, membership,
+    health, hibernation, membership,
     plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
     progress, quarantine,
     reason::Reason,
@@ -174,6 +174,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if findings.inputs.pause().is_some() {
         next.restart_timeouts();
     }
+    hibernation::note(&mut next, &findings.inputs);
     next.quarantined = quarantine::noted(status, observed, now);
     // A refresh has begun with the first member that is stopped, and ends when all are back.
     let restarts = matches!(
@@ -205,10 +206,12 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     condition::grade(&mut next.conditions, ConditionKind::QuotaLeft, grade);
     condition::grade(&mut next.conditions, ConditionKind::LeaseRuns, lease_grade);
     condition::set(&mut next.conditions, ConditionKind::Reconciled, failure.is_empty(), failure.clone(), now);
+    hibernation::set_conditions(&mut next, observed, now);
     // A task ends with the record of an instance that has converged.
     let changing = changing.filter(|_| decision.step != Step::Converged);
     next.phase = match progress::phase(instance, Some(&next), changing, now) {
         Phase::Isolated => Phase::Abnormal,
+        Phase::Hibernated => Phase::Updating,
         phase => phase,
     };
     // What takes a moment only is not worth a write of its own.

@@ -3,7 +3,9 @@
 
 use std::net::SocketAddr;
 
-use crate::{EtcdVersion, certificates::Handover, internet::PublicRoute, reason::Reason, recovery::Survivor};
+use crate::{
+    EtcdVersion, certificates::Handover, hibernation::Stage, internet::PublicRoute, reason::Reason, recovery::Survivor,
+};
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -202,6 +204,18 @@ pub enum Action {
     },
     /// Hold what the members serve against the snapshot, and record that the restore is done.
     CheckRestored,
+    /// Take the snapshot that precedes a hibernation.
+    TakeFinalBackup,
+    /// Record the next stage of a hibernation, unless the request has changed meanwhile.
+    RecordHibernation {
+        /// The stage that begins.
+        stage: Stage,
+    },
+    /// Stop those members gracefully for a hibernation, the leader last.
+    ShutDownMembers {
+        /// Members that are running.
+        ordinals: Vec<u32>,
+    },
     /// Close the endpoint.
     RemoveEndpoint,
     /// End the processes of those members at once, without regard to what they hold: they are in no cluster
@@ -270,6 +284,7 @@ impl Action {
     pub fn is_job(&self) -> bool {
         matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
             || matches!(self, Self::FetchSnapshot | Self::BackUpReplaced | Self::StageRestore { .. })
+            || matches!(self, Self::TakeFinalBackup)
     }
 
     /// Whether it may take more than a moment: with the size of the data, or with what is brought from elsewhere.
@@ -331,6 +346,9 @@ impl Action {
             Self::RestoreMembers { .. } => "restore_members",
             Self::LatchRestored { .. } => "latch_restored",
             Self::CheckRestored => "check_restored",
+            Self::TakeFinalBackup => "take_final_backup",
+            Self::RecordHibernation { .. } => "record_hibernation",
+            Self::ShutDownMembers { .. } => "shut_down_members",
             Self::RemoveEndpoint => "remove_endpoint",
             Self::StopMembers { .. } => "stop_members",
             Self::RemoveMembers { .. } => "remove_members",

@@ -16,6 +16,7 @@ mod restore_test;
 pub mod retention;
 pub mod snapshot;
 mod storage;
+mod stored_origin;
 #[cfg(test)]
 pub(crate) mod testing;
 

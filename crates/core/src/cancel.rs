@@ -23,6 +23,13 @@ pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) ->
     if task.kind == TaskKind::RestoreRemoteSnapshot {
         return without_restore(task, current, status);
     }
+    // Each is the way back from the other, at any point.
+    if matches!(task.kind, TaskKind::HibernateInstance | TaskKind::WakeInstance) {
+        let mut spec = current.spec.clone();
+        let former = task.before.as_ref().and_then(|before| before.cluster.hibernate);
+        spec.cluster.hibernate = (task.kind == TaskKind::WakeInstance).then(|| former.unwrap_or_default());
+        return Ok(spec);
+    }
     let mut before = task.before.as_deref().cloned().ok_or(Refused::NoWayBack)?;
     if let Some(status) = status {
         // What ran, where an upgrade before this one had been abandoned.

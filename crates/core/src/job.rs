@@ -68,7 +68,9 @@ impl Purpose {
             Action::InstallVersion => {
                 Some(Self::Versions(status.version(&instance.spec).clone(), observed.missing_versions.clone()))
             }
-            Action::TakeUpgradeSnapshot => Some(Self::Snapshot(Snapshot::name_before_change(instance, status))),
+            Action::TakeUpgradeSnapshot | Action::TakeFinalBackup => {
+                Some(Self::Snapshot(Snapshot::name_before_change(instance, status)))
+            }
             Action::Compact => maintenance(Operation::under_way(instance, status).map(|request| request.generation)),
             // etcd cannot interrupt a defragmentation, so it is still observed after its task was cancelled.
             Action::Defragment { .. } => maintenance(None),

@@ -20,6 +20,7 @@ pub mod event;
 pub mod expiry;
 pub mod grantor;
 pub mod health;
+pub mod hibernation;
 pub mod id;
 pub mod instance;
 pub mod internet;

@@ -39,6 +39,11 @@ pub enum NextStep {
         /// The ID of its task.
         task: String,
     },
+    /// Cancel a hibernation that fails before it has its final backup.
+    CancelHibernation {
+        /// The ID of its task.
+        task: String,
+    },
     /// Force a new cluster from the best survivor.
     Recover,
     /// The same while a restore waits for its safety backup. The recovery withdraws the restore.
@@ -108,8 +113,13 @@ impl Situation<'_> {
         }
         let can_be_cancelled = |task: &&Task| task.is_failing() && spec_without(task, instance, Some(status)).is_ok();
         let cancel = task.filter(can_be_cancelled).map(|task| task.id.clone());
-        let cancel =
-            cancel.map(|task| if needs_backup { NextStep::CancelRestore { task } } else { NextStep::Cancel { task } });
+        let needs_final_backup =
+            instance.spec.cluster.hibernate.is_some_and(|request| !request.skip_backup) && status.hibernation.is_none();
+        let cancel = cancel.map(|task| match (needs_backup, needs_final_backup) {
+            (true, _) => NextStep::CancelRestore { task },
+            (_, true) => NextStep::CancelHibernation { task },
+            _ => NextStep::Cancel { task },
+        });
         cancel.or(is_restoring.then_some(NextStep::Wait))
     }
 
@@ -167,7 +177,9 @@ impl NextStep {
             Self::Wait | Self::ReadLogs | Self::Renew | Self::Resume | Self::Recover | Self::RecoverBeforeRestore => {
                 kind == ConditionKind::Quorum
             }
-            Self::Cancel { .. } | Self::CancelRestore { .. } => kind == ConditionKind::Reconciled,
+            Self::Cancel { .. } | Self::CancelRestore { .. } | Self::CancelHibernation { .. } => {
+                kind == ConditionKind::Reconciled
+            }
         }
     }
 
@@ -179,7 +191,9 @@ impl NextStep {
             Self::Renew => format!("cetcd renew {id} --months 1"),
             Self::Resume => format!("cetcd resume {id}"),
             Self::SupplyPassword => format!("cetcd auth password {id}"),
-            Self::Cancel { task } | Self::CancelRestore { task } => format!("cetcd cancel {task}"),
+            Self::Cancel { task } | Self::CancelRestore { task } | Self::CancelHibernation { task } => {
+                format!("cetcd cancel {task}")
+            }
             Self::Recover | Self::RecoverBeforeRestore => format!("cetcd recover {id}"),
             Self::Restore => format!("cetcd snapshot restore {id} --latest --replace"),
             Self::RestoreWithoutBackup { snapshot } => {
@@ -224,6 +238,10 @@ impl NextStep {
             Self::CancelRestore { .. } => [
                 "The restore is retried automatically, and replaces no data until the current data is backed up. If it keeps failing, fix the cause shown in the reason, or cancel it with COMMAND. If you do not need the current data, repeat the restore with `--skip-backup`.",
                 "系统会自动重试恢复，备份好当前数据之前不会替换任何数据。若持续失败，请根据所示原因处理，或用 COMMAND 取消恢复。若不再需要当前数据，可加上 `--skip-backup` 重新恢复。",
+            ],
+            Self::CancelHibernation { .. } => [
+                "The final backup is retried automatically, and no member stops until it succeeds. If it keeps failing, fix the cause shown in the reason, or cancel the hibernation with COMMAND. To hibernate without a backup, repeat the request with `--skip-backup`.",
+                "系统会自动重试最终备份，备份成功之前不会停止任何成员。若持续失败，请根据所示原因处理，或用 COMMAND 取消休眠。若要不备份直接休眠，可加上 `--skip-backup` 重新请求。",
             ],
             Self::RecoverBeforeRestore => [
                 "The restore cannot back up the current data, because quorum is lost. Run COMMAND to cancel the restore and restart the cluster from a surviving member, then repeat the restore. The recovery may lose the latest writes. If you do not need the current data, repeat the restore with `--skip-backup` instead.",

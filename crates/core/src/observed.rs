@@ -71,6 +71,8 @@ pub struct Observed {
     pub drift: Option<Drift>,
     /// Members whose node is being drained, or whose pod is being evicted.
     pub draining: Vec<u32>,
+    /// Members whose volume claim was deleted. The claim remains only for as long as the pod does.
+    pub terminating_claims: Vec<u32>,
 }
 
 /// Objects of an orchestrator that are missing, differ, or are not needed any more.

@@ -12,6 +12,7 @@ mod defragment;
 mod endpoint;
 #[cfg(test)]
 mod evidence;
+mod hibernation;
 mod inputs;
 mod internet;
 mod jobs;
@@ -124,6 +125,9 @@ pub fn planned_repair(inputs: &Inputs<'_>, member: &ObservedMember) -> Option<Fa
 pub fn decide(inputs: &Inputs<'_>) -> Decision {
     for rule in RULES.iter().filter(|rule| rule.scope.covers(&inputs.instance.spec.hosting)) {
         if let Some(Plan { step, because }) = (rule.ask)(inputs) {
+            if step == Step::Converged {
+                break;
+            }
             // A rule asks for its job until the result is there.
             let runs_job = matches!(&step, Step::Act(action) if inputs.observed.job_like(action).is_some());
             let step = if runs_job { Step::Wait { until: None } } else { step };

@@ -6,6 +6,7 @@ use crate::{
     Instance, Status,
     certificates::{Handover, OnDisk},
     condition::{Condition, ConditionKind},
+    hibernation::is_hibernated,
     observed::{Health, Observed, ObservedMember, Process},
     plan::{auth_is_as_wanted, is_placed, restore, serves},
     slots::slots,
@@ -31,6 +32,7 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         }
         StepName::InstallMonitor => observed.monitored,
         StepName::CreateBackupPolicy => observed.backup_policy,
+        StepName::BackupEtcd if instance.spec.cluster.hibernate.is_some() => status.is_dormant(),
         StepName::BackupEtcd => {
             status.is_secured(&instance.spec) || status.members.iter().all(|member| member.run.version == *version)
         }
@@ -56,6 +58,7 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
             updated && shown && slots.missing.is_empty() && slots.surplus.is_empty() && is_serving(status, observed)
         }
         StepName::UpdateAuth => auth_is_as_wanted(instance, status, observed),
+        StepName::StopEtcd if status.is_asleep() => true,
         StepName::StopEtcd => !observed.endpoint.routed && all_members(&|m| !m.process.may_run()),
         StepName::RemoveData => all_members(&|m| !m.footprint && m.process == Process::Absent),
         // Passed by Action::Forget itself, in the transaction that deletes the records.
@@ -101,7 +104,9 @@ pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<Task
                 | TaskKind::ModifyAttribute
                 | TaskKind::RotateCredentials
                 | TaskKind::EnableInternet
-                | TaskKind::DisableInternet,
+                | TaskKind::DisableInternet
+                | TaskKind::HibernateInstance
+                | TaskKind::WakeInstance,
             ),
             _,
         ) => Phase::Updating,
@@ -127,6 +132,8 @@ fn without_task(instance: &Instance, status: &Status) -> Phase {
     let holds = |kind| status.conditions.iter().any(|condition| condition.kind == kind && condition.holds);
     if status.halted(instance).is_some() {
         Phase::Abnormal
+    } else if is_hibernated(instance, status) {
+        Phase::Hibernated
     } else if !restored(instance, status) {
         Phase::Restoring
     } else if status.observed_generation == 0 {

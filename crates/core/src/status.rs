@@ -21,6 +21,7 @@ use crate::{
     activity::Activity,
     clock::Boot,
     condition::{self, Condition},
+    hibernation::Hibernation,
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
     membership::{Identity, Stranger},
@@ -120,6 +121,18 @@ pub struct Status {
     /// Since when clients are not let in because its lease has ended; absent where they are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolated_since: Option<Timestamp>,
+    /// The progress of a hibernation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernation: Option<Hibernation>,
+    /// The name of the snapshot that was taken for the hibernation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_backup: Option<String>,
+    /// The highest revision on the members' disks after they stopped for the hibernation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_revision: Option<i64>,
+    /// When the last hibernation ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub woken_at: Option<Timestamp>,
     /// What is being done or waited for, where that takes more than a moment.
     #[serde(default)]
     pub activity: Option<Activity>,
@@ -266,6 +279,9 @@ pub enum Phase {
     /// No client is let in since its lease has ended. Never recorded: earlier releases could not read the record.
     #[serde(skip)]
     Isolated,
+    /// All members are stopped on request. Never recorded, for the same reason.
+    #[serde(skip)]
+    Hibernated,
     /// Being taken down.
     Deleting,
 }
@@ -282,6 +298,7 @@ impl Phase {
             Self::Upgrading => "upgrading",
             Self::Restoring => "restoring",
             Self::Isolated => "isolated",
+            Self::Hibernated => "hibernated",
             Self::Deleting => "deleting",
         }
     }

@@ -1,6 +1,7 @@
 //! Tasks: what the API shows of a change that takes time.
 
 mod step;
+mod stored_kind;
 
 use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
@@ -14,6 +15,7 @@ pub struct Task {
     /// A UUID.
     pub id: String,
     /// What was asked for.
+    #[serde(flatten, with = "stored_kind")]
     pub kind: TaskKind,
     /// The instance it is about.
     pub instance: InstanceId,
@@ -67,6 +69,10 @@ pub enum TaskKind {
     EnableInternet,
     /// DisableEtcdInternet.
     DisableInternet,
+    /// HibernateEtcdInstance.
+    HibernateInstance,
+    /// WakeEtcdInstance.
+    WakeInstance,
 }
 
 impl TaskKind {
@@ -85,6 +91,8 @@ impl TaskKind {
             Self::RotateCredentials => "rotate_credentials",
             Self::EnableInternet => "enable_internet",
             Self::DisableInternet => "disable_internet",
+            Self::HibernateInstance => "hibernate_instance",
+            Self::WakeInstance => "wake_instance",
         }
     }
 
@@ -102,6 +110,8 @@ impl TaskKind {
             Self::EnableInternet | Self::DisableInternet => Self::DisableInternet,
             // A finished task of the restore's own kind would claim that data was restored.
             Self::RestoreRemoteSnapshot => Self::ModifyConfiguration,
+            Self::HibernateInstance => Self::WakeInstance,
+            Self::WakeInstance => Self::HibernateInstance,
             _ => self,
         }
     }
@@ -114,7 +124,9 @@ impl TaskKind {
             | Self::ModifyConfiguration
             | Self::ModifyAttribute
             | Self::EnableInternet
-            | Self::DisableInternet => true,
+            | Self::DisableInternet
+            | Self::HibernateInstance
+            | Self::WakeInstance => true,
             Self::CreateInstance
             | Self::DeleteInstance
             | Self::RecoverInstance
@@ -152,6 +164,8 @@ impl TaskKind {
             Self::CreateSnapshot => &[StepName::BackupEtcd],
             Self::EnableInternet => &[StepName::ReserveAddress, StepName::UpdateCertificates, StepName::OpenInternet],
             Self::DisableInternet => &[StepName::CloseInternet, StepName::UpdateCertificates],
+            Self::HibernateInstance => &[StepName::BackupEtcd, StepName::StopEtcd],
+            Self::WakeInstance => &[StepName::CreateEtcd, StepName::OpenEndpoint],
         }
     }
 }
@@ -185,7 +199,12 @@ impl Task {
         let operation =
             instance.spec.cluster.operation.as_ref().filter(|operation| operation.generation == instance.generation);
         let operation = operation.filter(|_| kind.changes_instance()).map(|operation| operation.kind);
-        let steps = if operation.is_some() { &[StepName::UpdateEtcd] } else { kind.steps() };
+        let skips_backup = instance.spec.cluster.hibernate.is_some_and(|request| request.skip_backup);
+        let steps = match kind {
+            _ if operation.is_some() => &[StepName::UpdateEtcd],
+            TaskKind::HibernateInstance if skips_backup => &[StepName::StopEtcd],
+            _ => kind.steps(),
+        };
         let steps = steps
             .iter()
             .map(|name| Step {

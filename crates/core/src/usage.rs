@@ -32,12 +32,13 @@ impl Amounts {
     ) -> Self {
         let spec = &instance.spec;
         let members = status.map_or(0, |status| status.members.len() as u64);
+        let running = if status.is_some_and(Status::is_asleep) { 0 } else { members };
         let limits = spec.cluster.resources.unwrap_or(crate::instance::Resources { cpu: 0, memory_gib: 0 });
         let stored = snapshots.into_iter().filter_map(|snapshot| Some(snapshot.contents.as_ref()?.stored_bytes));
         Self {
-            members,
-            cpu: members * u64::from(limits.cpu),
-            memory_gib: members * u64::from(limits.memory_gib),
+            members: running,
+            cpu: running * u64::from(limits.cpu),
+            memory_gib: running * u64::from(limits.memory_gib),
             disk_gb: members * u64::from(spec.cluster.disk_size_gb),
             backup_mb: stored.sum::<u64>().div_ceil(1_000_000),
         }

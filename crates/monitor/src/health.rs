@@ -5,6 +5,7 @@ use cetcd_core::{
     Instance, InstanceId, PrometheusId, backup,
     clock::is_over,
     condition::{self, Condition, ConditionKind},
+    hibernation,
     prometheus::{self, wanted_by},
     reason::{Fact, Reason},
 };
@@ -48,10 +49,11 @@ impl Monitor {
             conditions.push(failed.condition(&conditions));
         }
         // The age of a backup needs no observation: it follows from records and the time.
-        if status.is_some_and(|status| status.observed_generation > 0) {
+        if let Some(status) = status.filter(|status| status.observed_generation > 0) {
             let (policies, snapshots) = (view.policies_of(id), view.snapshots_of(id));
             conditions.extend(backup::health::conditions(instance, &policies, &snapshots, now));
             conditions.push(backup::health::storage(instance, &policies, &view.backup_storage()));
+            hibernation::excuse(&mut conditions, &status, now);
         }
         conditions
     }

@@ -194,8 +194,9 @@ impl Monitor {
         let instances = self.view.instance_ids().into_iter().filter_map(|id| {
             let instance = self.view.instance(&id)?.value;
             let status = self.view.status(&id)?;
-            // Before it has a cluster there is no member to ask.
-            (status.cluster_id.is_some() && !instance.spec.requests.deleting).then_some((instance, status))
+            // Before it has a cluster, and while it hibernates, there is no member to ask.
+            (status.cluster_id.is_some() && !status.expects_no_service() && !instance.spec.requests.deleting)
+                .then_some((instance, status))
         });
         let instances: Vec<(Arc<Instance>, Arc<Status>)> = instances.collect();
         let known: BTreeSet<&InstanceId> = instances.iter().map(|(instance, _)| &instance.id).collect();

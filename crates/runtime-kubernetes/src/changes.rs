@@ -1,5 +1,6 @@
 //! From what the objects of an instance are and should be to the changes between. No I/O.
 
+mod asleep;
 #[cfg(test)]
 mod tests;
 
@@ -148,7 +149,7 @@ impl Manifests<'_> {
         if self.on.endpoint == EndpointKind::Proxy {
             all.extend(self.of_proxies(layout, heard, now));
         }
-        all
+        if status.is_asleep() { self.while_asleep(all) } else { all }
     }
 
     /// The labels by which the endpoint selects pods. Those that begin to serve come first.

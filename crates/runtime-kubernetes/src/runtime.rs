@@ -21,7 +21,7 @@ use crate::{
     changes::{Change, Heard, Verb, container_patch},
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
-    object::{DATA, Kind, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
+    object::{DATA, Kind, MEMBER_DATA, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
 };
 
 /// Before the same change is made again.
@@ -190,6 +190,10 @@ impl Objects for Runtime {
     fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
         let changes: Vec<String> = self.changes_for(layout).ok()?.iter().map(Change::to_string).collect();
         let mut memory = self.memory();
+        if layout.status.is_asleep() {
+            // Members without pods are not on unreachable nodes.
+            memory.unreachable.clear();
+        }
         memory.tried.retain(|change, _| changes.contains(change));
         let refusal = memory.tried.values().find_map(|(_, error)| error.as_ref());
         let objects = refusal.map_or_else(|| changes.join(", "), Error::to_string);
@@ -203,6 +207,12 @@ impl Objects for Runtime {
             .filter(|pod| self.shared.cluster.cache.is_drained(pod))
             .filter_map(Object::ordinal)
             .collect()
+    }
+
+    fn terminating_claims(&self) -> Vec<u32> {
+        let present = self.present().unwrap_or_default();
+        let claims = present.all(Kind::PersistentVolumeClaim).filter(|claim| claim.label(DATA) == MEMBER_DATA);
+        claims.filter(|claim| claim.is_terminating()).filter_map(Object::ordinal).collect()
     }
 
     async fn apply(&self, layout: Layout<'_>) -> Result<(), Error> {

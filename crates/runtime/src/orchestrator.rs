@@ -52,6 +52,9 @@ pub trait Objects: Send + Sync + 'static {
     /// The members that are about to be evicted. Does no I/O.
     fn draining(&self) -> Vec<u32>;
 
+    /// The members whose volume claim is being deleted. Does no I/O.
+    fn terminating_claims(&self) -> Vec<u32>;
+
     /// Makes the changes that are due. It ends no member that runs, and deletes no volume that may hold data.
     async fn apply(&self, layout: Layout<'_>) -> Result<(), Error>;
 

@@ -87,6 +87,13 @@ pub enum Change {
     Recover,
     /// To protected from deletion, or back.
     Protect(bool),
+    /// To hibernated, with a final backup or without.
+    Hibernate {
+        /// Whether the final backup is skipped.
+        skip_backup: bool,
+    },
+    /// Back from hibernation.
+    Wake,
 }
 
 /// A connection to one control plane.
@@ -166,7 +173,7 @@ impl Client {
 
     /// Deletes an instance. One that is already gone is no error.
     pub async fn delete(&self, id: &InstanceId) -> Result<(), Error> {
-        let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string() };
+        let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data: None };
         match self.send::<api::DeleteEtcdInstance>(request).await {
             Err(error) if error.code() == Code::ResourceNotFound => Ok(()),
             done => done,
@@ -288,6 +295,11 @@ impl Client {
             Change::Pause(false) => {
                 self.send::<api::ResumeEtcdInstance>(api::ResumeEtcdInstanceRequest { instance_id }).await
             }
+            Change::Hibernate { skip_backup } => {
+                let request = api::HibernateEtcdInstanceRequest { instance_id, skip_backup: Some(*skip_backup) };
+                self.send::<api::HibernateEtcdInstance>(request).await
+            }
+            Change::Wake => self.send::<api::WakeEtcdInstance>(api::WakeEtcdInstanceRequest { instance_id }).await,
             Change::Recover => {
                 let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false) };
                 self.send::<api::RecoverEtcdInstance>(request).await

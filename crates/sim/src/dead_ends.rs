@@ -313,7 +313,7 @@ impl Scenario {
             NextStep::Renew => ("renew", self.ask(&Change::Renew)),
             NextStep::Resume => ("resume", self.ask(&Change::Pause(false))),
             NextStep::SupplyPassword => ("password", self.ask(&password)),
-            NextStep::Cancel { .. } | NextStep::CancelRestore { .. } => {
+            NextStep::Cancel { .. } | NextStep::CancelRestore { .. } | NextStep::CancelHibernation { .. } => {
                 ("cancel", block_on(self.sim.client().cancel(&self.id)).map(drop))
             }
             NextStep::Recover | NextStep::RecoverBeforeRestore => ("recover", self.ask(&Change::Recover)),

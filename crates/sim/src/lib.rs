@@ -30,6 +30,7 @@ pub mod dead_ends;
 mod fakes;
 mod fault;
 mod gate;
+pub mod hibernation;
 mod host;
 pub mod jobs;
 mod lies;

@@ -15,6 +15,10 @@ impl Objects for SimObjects {
         None
     }
 
+    fn terminating_claims(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
     fn draining(&self) -> Vec<u32> {
         Vec::new()
     }

@@ -307,4 +307,8 @@ impl State {
     pub fn is_deleting(&self, id: &InstanceId) -> bool {
         self.audit.instances.get(id).is_some_and(|instance| instance.spec.requests.deleting)
     }
+
+    pub fn is_dormant(&self, id: &InstanceId) -> bool {
+        self.audit.status.get(id).is_some_and(cetcd_core::Status::is_dormant)
+    }
 }

@@ -37,16 +37,16 @@ pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
     outcome.map_err(|violation| format!("upkeep seed {seed}: {violation}"))
 }
 
-struct Scenario {
-    sim: Sim,
-    schedule: Schedule,
-    id: InstanceId,
+pub(crate) struct Scenario {
+    pub sim: Sim,
+    pub schedule: Schedule,
+    pub id: InstanceId,
     next_upkeep: i64,
 }
 
 impl Scenario {
     /// A world with one running instance.
-    fn begin(seed: u64) -> Result<Self, String> {
+    pub fn begin(seed: u64) -> Result<Self, String> {
         let sim = Sim::new(seed, Flaw::None, false);
         let size = sim.state().rng.pick(&[1, 3]).unwrap_or(1);
         let security = Security::default();
@@ -58,7 +58,7 @@ impl Scenario {
     }
 
     /// The instance is deleted only after its grace period, and a snapshot with all its writes outlives it.
-    fn expire(&mut self) -> Result<(), String> {
+    pub fn expire(&mut self) -> Result<(), String> {
         let since = self.let_lease_expire()?;
         self.through_a_storm("the instance is deleted", |state, id| {
             let instance = state.audit.instances.get(id);
@@ -116,12 +116,12 @@ impl Scenario {
         since(&self.sim.state(), &self.id).ok_or_else(|| "the instance is not isolated".to_owned())
     }
 
-    fn ask(&self, change: &Change) -> Result<(), String> {
+    pub fn ask(&self, change: &Change) -> Result<(), String> {
         block_on(self.sim.client().change(&self.id, change)).map(drop).map_err(|error| error.to_string())
     }
 
     /// Like [`until`](Self::until), with failures and crashes during the first minutes.
-    fn through_a_storm(
+    pub fn through_a_storm(
         &mut self,
         what: &str,
         check: impl Fn(&State, &InstanceId) -> Result<bool, String>,
@@ -137,7 +137,11 @@ impl Scenario {
     }
 
     /// Runs the control plane with its upkeep until `check` returns `true` or a violation.
-    fn until(&mut self, what: &str, check: impl Fn(&State, &InstanceId) -> Result<bool, String>) -> Result<(), String> {
+    pub fn until(
+        &mut self,
+        what: &str,
+        check: impl Fn(&State, &InstanceId) -> Result<bool, String>,
+    ) -> Result<(), String> {
         let deadline = self.sim.state().now + BOUND;
         loop {
             if let Some(violation) = self.sim.violations().into_iter().next() {

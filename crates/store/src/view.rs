@@ -191,7 +191,10 @@ impl View {
                     touched.extend(owner);
                 };
                 touch(&tables);
-                let cluster = |tables: &Tables| about.as_ref().and_then(|id| tables.status.get(id)?.value.cluster_id);
+                let cluster = |tables: &Tables| {
+                    let status = &tables.status.get(about.as_ref()?)?.value;
+                    Some((status.cluster_id?, status.hibernation.is_some()))
+                };
                 let before = cluster(&tables);
                 match &event.kind {
                     EventKind::Put(entry) => {

@@ -244,7 +244,8 @@ class Server:
                 return raw.call("DescribeEtcdInstances", {"Limit": 50}, region=region).response["Etcds"]
             for etcd in listed():
                 raw.call("DisableEtcdInstanceDeletionProtection", {"InstanceId": etcd["InstanceId"]}, region=region)
-                raw.call("DeleteEtcdInstance", {"InstanceId": etcd["InstanceId"]}, region=region)
+                discard = {"DiscardData": True} if etcd["Status"] == "hibernated" else {}
+                raw.call("DeleteEtcdInstance", {"InstanceId": etcd["InstanceId"], **discard}, region=region)
             until(f"no instance is listed in {region}", lambda listed=listed: not listed(), 60)
 
             def watching(region=region):

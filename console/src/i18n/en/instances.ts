@@ -23,6 +23,7 @@ export const instances = {
   'instances.well': 'Healthy',
   'delete.action': 'Delete',
   'delete.confirm': 'Delete permanently',
+  'delete.discard': 'Also delete the data that no backup contains. The final backup is missing or lacks the last writes.',
   'delete.lost': 'Instance {id}, its members ({members}) and all its keys will be deleted. This cannot be undone.',
   'delete.protected': 'Deletion protection is on. Turn it off before you delete this instance.',
   'delete.title': 'Delete {name}?',

@@ -11,6 +11,8 @@ export const outage = {
   'fix.action.cancel': 'Cancel the task',
   'fix.action.unprotect': 'Turn off deletion protection',
   'fix.action.delete': 'Delete instance',
+  'fix.action.wake': 'Wake',
+  'fix.hint.wake': 'cetcd will start the members again, with the same endpoint, credentials and data.',
   'fix.view.overview': 'View health checks',
   'fix.view.connect': 'View addresses',
   'fix.view.logs': 'View logs',

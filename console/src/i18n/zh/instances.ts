@@ -23,6 +23,7 @@ export const instances: Record<keyof typeof en, string> = {
   'instances.well': '健康',
   'delete.action': '删除',
   'delete.confirm': '永久删除',
+  'delete.discard': '同时删除任何备份中都没有的数据。最终备份不存在，或缺少最后的写入。',
   'delete.lost': '实例 {id} 及其 {members} 个成员和全部键将被删除。此操作无法撤销。',
   'delete.protected': '删除保护已开启。请先将其关闭，再删除此实例。',
   'delete.title': '删除 {name}？',

@@ -13,6 +13,8 @@ export const outage: Record<keyof typeof en, string> = {
   'fix.action.cancel': '取消任务',
   'fix.action.unprotect': '关闭删除保护',
   'fix.action.delete': '删除实例',
+  'fix.action.wake': '唤醒',
+  'fix.hint.wake': 'cetcd 将重新启动所有成员，入口地址、凭证和数据保持不变。',
   'fix.view.overview': '查看健康检查',
   'fix.view.connect': '查看连接地址',
   'fix.view.logs': '查看日志',

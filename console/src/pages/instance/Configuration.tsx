@@ -8,6 +8,7 @@ import { Charge } from '../configuration/Charge'
 import { Machines, Size, Subnets, Version } from '../configuration/Cluster'
 import { Compaction } from '../configuration/Compaction'
 import { Names, Protection } from '../configuration/General'
+import { Hibernation } from '../configuration/Hibernation'
 import { Operations, Pause } from '../configuration/Operations'
 import { Authentication, Transport } from '../configuration/Security'
 import { SettingGroup } from '../configuration/Setting'
@@ -21,7 +22,7 @@ export function Configuration() {
   const instance = useShownInstance()
   const read = useConfiguration(instance.InstanceId)
   if (read.isPending) return <Waiting />
-  const busy = !['running', 'abnormal'].includes(instance.Status)
+  const busy = !['running', 'abnormal', 'hibernated'].includes(instance.Status)
   const state = { instance, config: read.data }
   return (
     <div className="stack" key={instance.InstanceId}>
@@ -48,6 +49,7 @@ export function Configuration() {
       </SettingGroup>
       <SettingGroup title={t('configuration.maintenance')}>
         <Pause {...state} />
+        <Hibernation {...state} />
         <MaintenanceWindow {...state} />
         <AutoUpgrade {...state} />
         <Watching {...state} />

@@ -5,7 +5,7 @@ import { useT } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Status } from '../../ui/Status'
-import { Banner } from '../outage/Banner'
+import { Banner, Hibernated } from '../outage/Banner'
 import { InstanceContext } from './context'
 import { FailedTask } from './FailedTask'
 
@@ -41,6 +41,7 @@ export function InstancePage() {
       {instance.error && <Failure error={instance.error} retry={() => void instance.refetch()} />}
       <div className="headline" aria-live="polite">
         {health?.Trouble && <Banner summary={health} />}
+        {shown.Status === 'hibernated' && <Hibernated />}
       </div>
       <nav className="subnav" aria-label={t('instance.views')}>
         <Link to="/instances/$id" params={{ id }} activeOptions={{ exact: true }}>

@@ -97,6 +97,7 @@ function Health({ id }: { id: string }) {
       {current?.StaleSince && (
         <Alert theme="warning" message={t('health.stale', { time: new Date(current.StaleSince).toLocaleString(t.language) })} />
       )}
+      {current?.Hibernation && <p className="status status-idle">{t.word('hibernation', current.Hibernation)}</p>}
       {current?.Activity && <Activity activity={current.Activity} />}
       <ul className="conditions" aria-live="polite">
         {bad.map((condition) => (
@@ -107,7 +108,7 @@ function Health({ id }: { id: string }) {
         <details className="holding">
           <summary>
             <span className="status status-good">
-              {t(bad.length === 0 ? 'health.allHold' : 'health.othersHold', { count: good.length })}
+              {t(bad.length === 0 && !current?.Hibernation ? 'health.allHold' : 'health.othersHold', { count: good.length })}
             </span>
           </summary>
           <ul className="conditions">

@@ -20,7 +20,8 @@ export function Topology({ instance }: { instance: Etcd }) {
     { InstanceId: instance.InstanceId },
     { enabled: hasDetails && (instance.Members?.length ?? 0) > 0, interval: EVERY },
   )
-  const sharedHosts = useHealth(instance.InstanceId).data?.SharedHosts ?? []
+  const health = useHealth(instance.InstanceId).data
+  const sharedHosts = health?.SharedHosts ?? []
   const members = instance.Members ?? []
   if (members.length === 0) return <p className="quiet">{t('topology.none')}</p>
   // What a member said last may be seconds old: one that has stopped since leads no more.
@@ -30,12 +31,14 @@ export function Topology({ instance }: { instance: Etcd }) {
   const serving = members.filter((member) => member.Status === 'Running').length
   const spare = serving - quorum(voters)
   const running = spare < 0 ? responding(members, states) : serving
+  const hibernation = instance.Status === 'hibernated' ? instance.Status : health?.Hibernation
+  const summary = isUnobserved(members)
+    ? t('topology.unknown')
+    : t(spare < 0 ? 'topology.noQuorum' : 'topology.quorum', { voters, quorum: quorum(voters), running, spare })
   return (
     <>
       <p className="quiet">
-        {isUnobserved(members)
-          ? t('topology.unknown')
-          : t(spare < 0 ? 'topology.noQuorum' : 'topology.quorum', { voters, quorum: quorum(voters), running, spare })}
+        {hibernation && spare < 0 ? t.word('hibernation', hibernation) : summary}
       </p>
       {sharedHosts.map((host) => (
         <p key={host.Node ?? ''}>{host.Summary}</p>

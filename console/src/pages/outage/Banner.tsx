@@ -4,6 +4,7 @@ import { Link } from '@tanstack/react-router'
 import { useState } from 'react'
 import type { EtcdHealthSummary } from '../../api/types'
 import { useT } from '../../i18n'
+import { Alert } from '../../ui/Notice'
 import { Button } from '../../ui/td'
 import { Trouble } from '../Trouble'
 import { FixDialog } from './dialogs'
@@ -41,6 +42,12 @@ export function Banner({ summary }: { summary: EtcdHealthSummary }) {
       {fix && fix.kind !== 'view' && <ChangeButton key={summary.NextCommand} change={fix} />}
     </Trouble>
   )
+}
+
+/** Explains why nothing runs, and offers to wake the instance. */
+export function Hibernated() {
+  const t = useT()
+  return <Alert theme="info" message={t('hibernate.banner')} operation={<ChangeButton change={{ kind: 'wake' }} />} />
 }
 
 function ChangeButton({ change }: { change: Change }) {

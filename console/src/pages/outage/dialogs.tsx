@@ -33,6 +33,8 @@ export function FixDialog({ change, onClose }: Props & { change: Change }) {
       return <Restore suggested={change.snapshot} skipBackup={change.skipBackup} onClose={onClose} />
     case 'resume':
       return <Send kind="resume" action="ResumeEtcdInstance" request={request} onClose={onClose} />
+    case 'wake':
+      return <Send kind="wake" action="WakeEtcdInstance" request={request} onClose={onClose} />
     case 'defragment':
       return <Send kind="defragment" action="DefragmentEtcdMembers" request={request} onClose={onClose} />
     case 'cancel':
@@ -52,7 +54,7 @@ export function FixDialog({ change, onClose }: Props & { change: Change }) {
 }
 
 interface SendProps extends Props {
-  kind: 'resume' | 'defragment' | 'cancel'
+  kind: 'resume' | 'wake' | 'defragment' | 'cancel'
   action: string
   request: object
 }

@@ -6,7 +6,7 @@ export type View = 'overview' | 'connect' | 'logs' | 'events' | 'tasks' | 'metri
 
 /** A change that the console confirms in a dialog. */
 export type Change =
-  | { kind: 'recover' | 'resume' | 'renew' | 'password' | 'disk' | 'defragment' | 'unprotect' | 'delete' }
+  | { kind: 'recover' | 'resume' | 'wake' | 'renew' | 'password' | 'disk' | 'defragment' | 'unprotect' | 'delete' }
   | { kind: 'cancel'; task: string }
   | { kind: 'restore'; snapshot: string | undefined; skipBackup: boolean }
 
@@ -18,6 +18,7 @@ const view = (view: View) => (): Fix => ({ kind: 'view', view })
 const FIXES: [RegExp, (match: RegExpExecArray) => Fix][] = [
   [/^cetcd recover \S+$/, () => ({ kind: 'recover' })],
   [/^cetcd resume \S+$/, () => ({ kind: 'resume' })],
+  [/^cetcd wake \S+$/, () => ({ kind: 'wake' })],
   [/^cetcd renew \S+ --months \S+$/, () => ({ kind: 'renew' })],
   [/^cetcd auth password \S+$/, () => ({ kind: 'password' })],
   [/^cetcd settings \S+ --disk-size \S+$/, () => ({ kind: 'disk' })],

@@ -138,6 +138,9 @@ action! {
         request: DeleteEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Whether to delete a hibernated instance whose final backup is missing or lacks the last writes. Default:
+            /// false, which refuses the request.
+            "DiscardData" discard_data: Option<bool> => example("false");
         }
         response: DeleteEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -157,7 +160,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdHealthResponse {
-            /// True if no problem affects clients or needs an operator. Informational conditions are ignored.
+            /// True if no problem affects clients or needs an operator. Informational conditions are ignored. False for a
+            /// hibernated instance.
             "Healthy" healthy: bool => example("true");
             /// The health conditions.
             "Conditions" conditions: Option<Vec<EtcdCondition>>;
@@ -172,9 +176,16 @@ action! {
             /// The hosts or Kubernetes nodes that run more than one member. Such members fail together, whatever their
             /// zones are.
             "SharedHosts" shared_hosts: Option<Vec<EtcdSharedHost>>;
+            /// `hibernating`, `hibernated` or `waking`. Null for any other instance.
+            "Hibernation" hibernation: Option<String> => values(&["hibernating", "hibernated", "waking"]),
+                example("hibernated");
+            /// Name of the final backup of a hibernated instance. Null if it was skipped or is no longer usable.
+            "FinalBackup" final_backup: Option<String> => example("before-hibernation-2");
+            /// Whether the final backup has every write. False if clients wrote while it was taken. Null without one.
+            "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -193,7 +204,7 @@ action! {
             "Instances" instances: Option<Vec<EtcdHealthSummary>>;
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null,"PublicEndpoint":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null,"PublicEndpoint":null,"Hibernation":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -67,7 +67,7 @@ structure! {
     out EtcdHealthSummary {
         /// ID of the instance.
         "InstanceId" instance_id: String => example("etcd-abcd1234");
-        /// True if no problem affects clients or needs an operator.
+        /// True if no problem affects clients or needs an operator. False for a hibernated instance.
         "Healthy" healthy: bool => example("false");
         /// Severity of the most serious problem: info, warning or critical. Empty if there is no problem.
         "Severity" severity: String => example("warning");
@@ -87,6 +87,9 @@ structure! {
         "StaleSince" stale_since: Option<String> => example("2026-11-23T10:00:00Z");
         /// URL of the public endpoint. Null unless it is open. DescribeEtcdInternet returns the details.
         "PublicEndpoint" public_endpoint: Option<String> => example("https://etcd.example.com:32000");
+        /// `hibernating`, `hibernated` or `waking`. Null for any other instance.
+        "Hibernation" hibernation: Option<String> => values(&["hibernating", "hibernated", "waking"]),
+            example("hibernated");
     }
 }
 

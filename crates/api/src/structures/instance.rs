@@ -15,7 +15,8 @@ structure! {
         "Version" version: String => example("v3.5.0");
         /// Status of the instance.
         "Status" status: String => values(&[
-            "creating", "running", "updating", "resizing", "upgrading", "restoring", "abnormal", "isolated", "deleting"
+            "creating", "running", "updating", "resizing", "upgrading", "restoring", "abnormal", "isolated",
+            "hibernated", "deleting"
         ]), example("running");
         /// Members of the cluster.
         "Members" members: Option<Vec<EtcdMember>>;

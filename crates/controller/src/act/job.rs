@@ -2,7 +2,7 @@
 
 use cetcd_core::{action::Action, status::UpgradeSnapshot};
 
-use super::{Subject, maintenance, staging};
+use super::{Subject, hibernation, maintenance, staging};
 use crate::{Error, Result, World};
 
 /// The result of a job that succeeded.
@@ -11,6 +11,9 @@ pub(crate) enum Output {
     Nothing,
     Restore(staging::Done),
     UpgradeSnapshot(UpgradeSnapshot),
+    FinalBackup {
+        name: String,
+    },
     Compacted {
         revision: i64,
     },
@@ -36,6 +39,7 @@ pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::StageRestore { ordinals } => staging::stage(world, subject, ordinals).await.map(Output::Restore),
         Action::InstallVersion => install(world, subject).await,
         Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
+        Action::TakeFinalBackup => hibernation::back_up(world, subject).await,
         Action::Compact => maintenance::compact(world, subject).await,
         Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,
         _ => Err(Error::WrongExecutor { action: action.name() }),
@@ -55,6 +59,7 @@ pub(crate) async fn finish(
             staging::note_failure(world, subject, error).await
         }
         (Ok(Output::UpgradeSnapshot(snapshot)), _) => maintenance::note_snapshot(world, subject, snapshot).await,
+        (Ok(Output::FinalBackup { name }), _) => hibernation::note_backup(world, subject, name).await,
         (Ok(Output::Compacted { revision }), _) => maintenance::note_compaction(world, subject, *revision).await,
         (Ok(Output::Defragmented { ordinal, seconds }), _) => {
             maintenance::note_defragmentation(world, subject, *ordinal, *seconds).await

@@ -125,10 +125,12 @@ impl BackupController {
             return Ok(BackupOutcome::Acted);
         }
         if seen.instance.is_some() {
-            let (policies, snapshots) = (seen.policies.iter(), seen.snapshots.iter());
+            // No backup is due during a hibernation, and the next one is due an interval after it.
+            let policies = seen.policies.iter().filter(|_| seen.status.hibernation.is_none());
+            let snapshots = seen.snapshots.iter();
             self.world.backup_metrics.saw(
                 &self.id,
-                seen.born(now),
+                seen.status.woken_at.unwrap_or_else(|| seen.born(now)),
                 policies.map(|record| &record.value),
                 snapshots.map(|record| &record.value),
             );
@@ -167,8 +169,15 @@ impl BackupController {
         let born = seen.born(now);
         let before_change = instance.map(|instance| Snapshot::name_before_change(&instance.value, &seen.status));
         let before_change = before_change.as_deref().unwrap_or_default();
-        let observation =
-            Observation { instance: &self.id, born, ready, policies: &policies, snapshots: &snapshots, before_change };
+        let observation = Observation {
+            instance: &self.id,
+            born,
+            ready,
+            hibernating: seen.status.hibernation.is_some(),
+            policies: &policies,
+            snapshots: &snapshots,
+            before_change,
+        };
         plan::next(&observation, now)
     }
 

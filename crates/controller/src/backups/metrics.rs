@@ -96,7 +96,7 @@ impl BackupMetrics {
         self.restore_test_seconds.observe(restore_test.millis as f64 / 1000.0);
     }
 
-    /// `born` is when the instance was made, from which on it is to have backups.
+    /// `born` is when the instance was made or last woken, from which on it is to have backups.
     pub(crate) fn saw<'a>(
         &self,
         id: &InstanceId,

@@ -42,8 +42,8 @@ pub(super) async fn observe(
     // Clients are sent to it for as long as its answer is waited for.
     let is_cut_off = view.is_some() && process == Process::Unknown;
     let health = match status.member(ordinal) {
-        // A member of an instance that goes away is not asked: its answer would change nothing.
-        Some(record) if process.may_run() && !instance.spec.requests.deleting => {
+        // A member of an instance that is deleted or asleep is not asked: its answer would change nothing.
+        Some(record) if process.may_run() && !status.is_asleep() && !instance.spec.requests.deleting => {
             match target(instance, record.client, certificates.as_deref()) {
                 Some(target) => match probe(world, &target, is_electing || is_cut_off).await {
                     Ok(serving) => Health::Serving(serving),

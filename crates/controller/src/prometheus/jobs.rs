@@ -28,6 +28,9 @@ pub(super) async fn jobs(world: &PrometheusWorld, id: &PrometheusId, owner: Opti
         if owner.is_some_and(|owner| (&owner.account, &owner.region) != (&instance.account, &instance.region)) {
             continue;
         }
+        if status.as_ref().is_some_and(|status| status.expects_no_service()) {
+            continue;
+        }
         jobs.extend(job(world, &instance, &status.unwrap_or_default(), proxy.as_ref()).await?);
     }
     Ok(jobs)

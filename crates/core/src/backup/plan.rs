@@ -23,6 +23,8 @@ pub struct Observation<'a> {
     /// Whether it has a cluster that snapshots can be asked of: made, not going away, not being restored. Where not,
     /// only what was asked to be deleted is.
     pub ready: bool,
+    /// Whether its members are stopped for a hibernation, or are still waking. No snapshot is taken then.
+    pub hibernating: bool,
     /// Its policies.
     pub policies: &'a [Policy],
     /// Its snapshots.
@@ -80,6 +82,15 @@ pub fn next(observation: &Observation<'_>, now: Timestamp) -> Next {
     let released = observation.snapshots.iter().filter_map(|snapshot| snapshot.removable_at(now)).min();
     if !observation.ready {
         return Next::Wait { until: released };
+    }
+    if observation.hibernating {
+        // Such a snapshot would stay open until the wake, and then have later data than was asked for.
+        let open = observation.snapshots.iter().find(|snapshot| snapshot.is_open() && !snapshot.deleting);
+        return open
+            .map(|snapshot| Next::Collect { name: snapshot.name.clone() })
+            .or_else(|| collect(observation, now))
+            .or_else(|| test_restore(observation))
+            .unwrap_or(Next::Wait { until: released });
     }
     abandoned(observation)
         .or_else(|| take(observation, now))

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use jiff::{SignedDuration, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::{Outline, Policy, Trouble};
+use super::{Outline, Policy, Trouble, stored_origin::StoredOrigin};
 use crate::{Backoff, Entropy, EtcdVersion, Instance, InstanceId, Status, grantor::Grantor};
 
 /// A snapshot that was asked for, is being taken, or is there. It outlives its instance.
@@ -99,7 +99,7 @@ pub struct Refusal {
 
 /// Why a snapshot is taken.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(tag = "kind", rename_all = "snake_case")]
+#[serde(from = "StoredOrigin", into = "StoredOrigin")]
 pub enum Origin {
     /// A request did: only a request removes it.
     Manual,
@@ -118,6 +118,8 @@ pub enum Origin {
         /// The restore.
         restore: String,
     },
+    /// The final backup of a hibernation.
+    BeforeHibernation,
 }
 
 /// How far a snapshot is.
@@ -226,14 +228,15 @@ impl Snapshot {
         }
     }
 
-    /// What the snapshot is called that the change under way begins with: a restore, else an upgrade. The generation tells two
-    /// upgrades apart.
+    /// What the snapshot is called that the change under way begins with: a restore, a hibernation or an upgrade. The
+    /// generation tells two of a kind apart.
     pub fn name_before_change(instance: &Instance, status: &Status) -> String {
         match status.restore_under_way(instance) {
             Some(restore) => {
                 let short: String = restore.id.chars().take(8).collect();
                 format!("before-restore-{short}")
             }
+            None if instance.spec.cluster.hibernate.is_some() => format!("before-hibernation-{}", instance.generation),
             None => format!("before-{}-{}", instance.spec.cluster.version, instance.generation),
         }
     }

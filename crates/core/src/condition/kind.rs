@@ -273,6 +273,13 @@ conditions! {
         advice: "While the instance is paused, members that exit are not restarted and certificates are not renewed. When you have finished working on it, run `cetcd resume ID`."
             / "暂停期间，退出的成员不会重启，证书也不会续期。人工操作结束后请执行 `cetcd resume ID`。",
     }
+    /// Every member of a hibernated instance still has its data. Other instances do not have this condition.
+    HibernatedDataPresent {
+        Warning, alert: "EtcdHibernatedDataMissing", next: "cetcd wake ID",
+        trouble: "a hibernated member has lost its data" / "休眠中的成员丢失了数据",
+        advice: "Nothing is repaired during hibernation. Run `cetcd wake ID`. If a majority of the members has its data, the others are then replaced automatically. Otherwise `cetcd status ID` shows how to recover."
+            / "休眠期间不会进行修复。请执行 `cetcd wake ID`。若过半成员仍有数据，其余成员随后会被自动替换；否则可用 `cetcd status ID` 查看恢复方法。",
+    }
     /// Nothing is known against its version of etcd.
     VersionSupported {
         Info, alert: "EtcdVersionUnsupported", next: "cetcd upgrade ID",

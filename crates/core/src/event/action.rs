@@ -99,6 +99,9 @@ pub fn of_action(
         | Action::CommitRestore
         | Action::DiscardRestore
         | Action::LatchRestored { .. }
+        | Action::TakeFinalBackup
+        | Action::RecordHibernation { .. }
+        | Action::ShutDownMembers { .. }
         | Action::RemoveEndpoint
         | Action::StopMembers { .. }
         | Action::RemoveMembers { .. }

@@ -27,9 +27,9 @@ pub fn of_change(before: &Status, after: &Status, observed: &Observed, now: Time
             _ => {}
         }
     }
-    if before.phase != after.phase {
+    if before.shown_phase() != after.shown_phase() {
         let level = if after.phase == Phase::Abnormal { Level::Warning } else { Level::Info };
-        let words = format!("{} → {}", before.phase.as_str(), after.phase.as_str());
+        let words = format!("{} → {}", before.shown_phase().as_str(), after.shown_phase().as_str());
         events.push(Event::new(EventKind::StatusChanged, now).level(level).detail(words));
     }
     events
@@ -40,7 +40,8 @@ fn went_down(status: &Status, record: &MemberRecord, observed: &Observed, now: T
     let event = Event::new(EventKind::MemberDown, now).member(record.ordinal);
     let Some(member) = observed.member(record.ordinal) else { return event.level(Level::Warning) };
     let rolls = member.started_with.as_deref().is_some_and(|line| line != record.run.line());
-    let planned = rolls || status.phase == Phase::Restoring || status.quorum.recovery().is_some();
+    let planned =
+        rolls || status.hibernation.is_some() || status.phase == Phase::Restoring || status.quorum.recovery().is_some();
     let why = status.cluster_id.map(|cluster_id| why_down(status, member, cluster_id)).unwrap_or_default();
     event.level(if planned { Level::Info } else { Level::Warning }).reason(why)
 }

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     EtcdVersion,
+    hibernation::Hibernate,
     network::OnKubernetes,
     operation::{Operation, Pause},
     owner::Owner,
@@ -106,6 +107,9 @@ pub struct ClusterSpec {
     /// The last requested operation.
     #[serde(default)]
     pub operation: Option<Operation>,
+    /// The members are to be stopped, with their data kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernate: Option<Hibernate>,
 }
 
 /// Requests and their counters. The status refers to them by number or ID, so they never go back.
@@ -194,6 +198,7 @@ impl ClusterSpec {
             auth: Auth::default(),
             internet: None,
             operation: None,
+            hibernate: None,
         }
     }
 }

@@ -27,6 +27,10 @@ pub(super) fn reopen(inputs: &Inputs<'_>) -> Option<Plan> {
 /// Whether clients may be let in. A cluster that was just made or restored may let in everybody where its owner wants
 /// authentication, which then comes first. An endpoint that is open stays open.
 fn may_open(inputs: &Inputs<'_>) -> bool {
+    // While the endpoint is closed, a wake can be cancelled without another backup.
+    if inputs.status.hibernation.is_some() && inputs.serving().is_empty() {
+        return false;
+    }
     let is_wanted = inputs.instance.spec.cluster.auth.enabled == Some(true);
     let was_on = inputs.status.root_password.is_some_and(|applied| applied.cluster_id == inputs.cluster_id());
     inputs.observed.endpoint.routed

@@ -22,9 +22,12 @@ pub(super) fn replace_unreachable(inputs: &Inputs<'_>) -> Option<Plan> {
     inputs.observed.membership.as_ref()?;
     let (record, _) = inputs.observed_members().find(|(record, member)| {
         let Some(Doubt::Unobserved { since, .. }) = member.data.doubt() else { return false };
+        // A hibernated member has no pod, which says nothing about its node.
+        let since = inputs.status.woken_at.map_or(*since, |woken_at| woken_at.max(*since));
         !record.retired
+            && inputs.status.hibernation.is_none()
             && member.serving().is_none()
-            && inputs.now.duration_since(*since) >= after
+            && inputs.now.duration_since(since) >= after
             && membership::others_hold_quorum(inputs, record.ordinal)
     })?;
     Some(Action::RetireMember { ordinal: record.ordinal }.because(inputs.why_down(&[record.ordinal])))

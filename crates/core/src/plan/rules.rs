@@ -3,8 +3,8 @@
 use Scope::{Any, Hosted};
 
 use super::{
-    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, internet, jobs,
-    maintenance, membership, nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space,
+    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, hibernation, internet,
+    jobs, maintenance, membership, nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space,
     unresponsive,
 };
 use crate::instance::Hosting;
@@ -111,6 +111,13 @@ pub const RULES: &[Rule] = &[
         "Updating Kubernetes objects so that each member has its pod, volume claim and Service.",
         "创建、修改和删除 Kubernetes 对象，使每个成员都有自己的 Pod、存储卷声明和 Service。",
         nodes::apply_objects,
+    ),
+    rule(
+        "hibernate",
+        Hosted,
+        "Closing the endpoint and stopping the members, then keeping them stopped until the instance is woken.",
+        "关闭入口并停止所有成员，在实例被唤醒之前保持停止。",
+        hibernation::hold,
     ),
     // Otherwise an empty cluster would be bootstrapped, or members with different data would be started.
     rule(
@@ -400,6 +407,13 @@ pub const RULES: &[Rule] = &[
         "Running a requested leadership transfer, defragmentation or compaction.",
         "按用户的请求转移 Leader、整理碎片或压缩历史版本。",
         requested::operate,
+    ),
+    rule(
+        "prepare-hibernation",
+        Hosted,
+        "Preparing to hibernate: taking the final backup while the cluster still serves.",
+        "准备休眠：在集群仍提供服务时创建最终备份。",
+        hibernation::prepare,
     ),
     // After all that moves leadership for reasons of its own: the two would undo each other.
     rule(

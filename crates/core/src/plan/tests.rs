@@ -13,6 +13,7 @@ mod doubt;
 mod guarded;
 mod halt;
 mod healing;
+mod hibernation;
 mod internet;
 mod jobs;
 mod last;

@@ -74,6 +74,16 @@ facts! {
     Requested "a user requested this operation" / "用户请求了此操作",
     NoMemberLeads "the cluster has no leader" / "集群当前没有 Leader",
 
+    // Hibernation.
+    HibernationRequested "a user asked to hibernate the instance" / "用户请求休眠该实例",
+    WakeRequested "a user asked to wake the instance" / "用户请求唤醒该实例",
+    HibernationNeedsBackup "a final backup is needed before the members stop" / "停止成员之前需要创建最终备份",
+    HibernationAwaitsSnapshot "a snapshot is being taken, and must finish before the members stop" / "正在创建快照，完成后才会停止成员",
+    ClaimBlocksHibernation { ordinal: u32 }
+        "the volume claim of member {ordinal} is being deleted, so removing its pod would destroy its data"
+        / "成员 {ordinal} 的存储卷声明正在被删除，移除其 Pod 会销毁数据",
+    HibernatedDataMissing { ordinal: u32 } "the data of member {ordinal} is missing" / "成员 {ordinal} 的数据已不存在",
+
     // Versions.
     VersionEndOfLife { version: EtcdVersion, source: String }
         "etcd {version} has reached end of life and gets no more fixes ({source})" / "etcd {version} 已停止维护（{source}）",

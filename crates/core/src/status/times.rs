@@ -87,6 +87,8 @@ impl Status {
         let quarantined = self.quarantined.iter_mut().map(|copy| &mut copy.since);
         let own = own.into_iter().flatten().chain(self.quorum.times()).chain(restored).chain(again);
         let defragmenting = self.defragmenting.as_mut().map(|running| &mut running.since);
+        let hibernation = self.hibernation.as_mut().map(|hibernation| &mut hibernation.since);
+        let own = own.chain(hibernation).chain(self.woken_at.as_mut());
         members.chain(own).chain(defragmenting).chain(conditions).chain(strangers).chain(quarantined)
     }
 }

@@ -158,3 +158,20 @@ fn sources_added_to_an_open_network_rule_are_removed() {
     });
     assert_eq!(world.said(), ["apply NetworkPolicy etcd-abcd1234"]);
 }
+
+#[test]
+fn hibernation_removes_pods_unless_their_claim_is_terminating() {
+    use cetcd_core::hibernation::{Hibernation, Stage};
+    let mut world = World::new();
+    world.status.hibernation = Some(Hibernation { stage: Stage::Asleep, since: world.now });
+    world.members = (0..3).map(ObservedMember::absent).collect();
+    world.edit(Kind::PersistentVolumeClaim, FIRST, |claim| {
+        claim["metadata"]["deletionTimestamp"] = json!("1970-01-01T00:00:00Z");
+    });
+    let said = world.said();
+    assert_eq!(said[..2], ["delete Pod 1", "delete Pod 2"]);
+    assert!(matches!(&said[2..], [budget] if budget.starts_with("delete PodDisruptionBudget")), "{said:?}");
+    let removed = [Kind::Pod, Kind::PodDisruptionBudget, Kind::PersistentVolumeClaim];
+    world.present.0.retain(|_, object| !removed.contains(&object.kind()));
+    assert_eq!(world.said(), [""; 0], "nothing is created again");
+}

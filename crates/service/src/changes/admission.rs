@@ -33,6 +33,8 @@ pub(crate) enum Intent {
     },
     /// It replaces a failing task of this kind, which ends with this reason.
     Corrects(TaskKind, Fact),
+    /// It hibernates or wakes the instance, and replaces an open task that does either.
+    Hibernation,
     /// A disaster recovery.
     Rescue(Rescue),
 }
@@ -122,6 +124,11 @@ impl Service {
                 Fact::OvertakenByAnotherRestore
             }
             Intent::Rescue(Rescue::Restore) => Fact::OvertakenByRestore,
+            Intent::Hibernation if matches!(task.kind, TaskKind::HibernateInstance | TaskKind::WakeInstance) => {
+                // Cancelling the new task leads back to the request that it replaces.
+                task.before = None;
+                if wanted.cluster.hibernate.is_some() { Fact::HibernationRequested } else { Fact::WakeRequested }
+            }
             Intent::Corrects(kind, why) if is_stuck(kind) => why,
             // Cancelling a change of attributes reverts the password, so a password cannot join one.
             Intent::Password { .. } if is_stuck(TaskKind::ModifyAttribute) => Fact::OvertakenByPassword,
@@ -130,7 +137,9 @@ impl Service {
                 let joins = only_supplies_password(&instance.spec, wanted, auth_is_on || is_awaited);
                 return if joins { Ok((Admission::Joins, txn)) } else { Err(busy(&task)) };
             }
-            Intent::Change | Intent::Password { .. } | Intent::Corrects(..) => return Err(busy(&task)),
+            Intent::Change | Intent::Password { .. } | Intent::Corrects(..) | Intent::Hibernation => {
+                return Err(busy(&task));
+            }
         };
         // A state that could not be reached is nothing to go back to.
         let before = task.before.take().filter(|_| !is_rescue).unwrap_or_else(|| Box::new(instance.spec));
@@ -157,7 +166,10 @@ impl Service {
 fn could_block(task: &Task, rescue: Rescue) -> bool {
     match task.kind {
         _ if rescue == Rescue::Delete => false,
-        TaskKind::UpgradeInstance | TaskKind::ModifyConfiguration | TaskKind::EnableInternet => true,
+        TaskKind::UpgradeInstance
+        | TaskKind::ModifyConfiguration
+        | TaskKind::EnableInternet
+        | TaskKind::HibernateInstance => true,
         // Its new members may have no addresses.
         TaskKind::ResizeInstance | TaskKind::ModifyAttribute => {
             task.steps.iter().any(|step| step.name == StepName::PrepareEnv && step.state == StepState::Failed)
@@ -168,7 +180,8 @@ fn could_block(task: &Task, rescue: Rescue) -> bool {
         | TaskKind::RecoverInstance
         | TaskKind::CreateSnapshot
         | TaskKind::RotateCredentials
-        | TaskKind::DisableInternet => false,
+        | TaskKind::DisableInternet
+        | TaskKind::WakeInstance => false,
     }
 }
 

@@ -7,7 +7,10 @@ use cetcd_store::{Compare, Op, Txn, records};
 use super::admission::{Admission, Intent};
 use crate::{
     Context, Service,
-    handlers::{instances::operations::require_unpaused, monitoring::selection::ExtraWrites},
+    handlers::{
+        instances::{hibernation::require_awake, operations::require_unpaused},
+        monitoring::selection::ExtraWrites,
+    },
 };
 
 /// A secret that is written with a change of desired state.
@@ -70,12 +73,18 @@ impl Service {
         let mut txn = if wanted.spec.is_same_but_for_meta(&current.value.spec) {
             Txn::new().when(Compare::mod_revision(records::instance_key(&wanted.id), current.revision))
         } else {
-            self.require_paid(&wanted)?;
+            // Expiry wakes an instance for its last backup. Its clients stay blocked.
+            if kind != TaskKind::WakeInstance {
+                self.require_paid(&wanted)?;
+            }
             require_unpaused(&wanted)?;
             self.require_view(current.revision).await?;
             match self.admit(context, *gate, &wanted.spec)? {
                 (Admission::Joins, txn) => txn,
                 (Admission::Starts(before), txn) => {
+                    if kind != TaskKind::HibernateInstance {
+                        require_awake(&wanted)?;
+                    }
                     wanted.generation += 1;
                     let task = Task::accepted(self.entropy.uuid(), kind, &wanted, context.now).after(&before);
                     txn.when(Compare::absent(records::task_key(&task))).then(records::put_task(&task))

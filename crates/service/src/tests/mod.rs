@@ -21,6 +21,7 @@ mod ending_access;
 mod etcd_users;
 mod events;
 mod health;
+mod hibernation;
 mod inspect;
 mod instances;
 mod internet;

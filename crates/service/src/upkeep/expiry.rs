@@ -5,7 +5,10 @@ use std::sync::Arc;
 
 use cetcd_api::{
     Error,
-    actions::{CreateEtcdSnapshot, CreateEtcdSnapshotRequest, DeleteEtcdInstance, DeleteEtcdInstanceRequest},
+    actions::{
+        CreateEtcdSnapshot, CreateEtcdSnapshotRequest, DeleteEtcdInstance, DeleteEtcdInstanceRequest, WakeEtcdInstance,
+        WakeEtcdInstanceRequest,
+    },
 };
 use cetcd_core::{Clock, Instance, backup::Snapshot, epoch::Leadership, task::TaskKind};
 use cetcd_driver::{Next, Task};
@@ -62,6 +65,14 @@ impl Service {
             if snapshots.iter().any(|snapshot| snapshot.is_open()) {
                 return Ok(());
             }
+            if self.view.status(&instance.id).is_some_and(|status| status.hibernation.is_some()) {
+                // Its final backup may lack the last writes. It sleeps for as long as it may be renewed.
+                if now.duration_since(since) < self.charging.keep {
+                    return Ok(());
+                }
+                let request = WakeEtcdInstanceRequest { instance_id: id };
+                return Handler::<WakeEtcdInstance>::handle(self, &context, request).await.map(drop);
+            }
             let snapshot_name = format!("last-{}", since.strftime("%Y%m%dT%H%M%SZ"));
             let wanted = CreateEtcdSnapshotRequest { instance_id: id, snapshot_name, user: None, password: None };
             return Handler::<CreateEtcdSnapshot>::handle(self, &context, wanted).await.map(drop);
@@ -78,7 +89,7 @@ impl Service {
             instance = id,
             "deleting the instance because it was not renewed after its prepaid period expired; its backups are kept"
         );
-        let request = DeleteEtcdInstanceRequest { instance_id: id };
+        let request = DeleteEtcdInstanceRequest { instance_id: id, discard_data: Some(true) };
         Handler::<DeleteEtcdInstance>::handle(self, &context, request).await.map(drop)
     }
 }

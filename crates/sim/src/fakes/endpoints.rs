@@ -100,7 +100,7 @@ impl Endpoints for SimEndpoints {
 
     async fn remove(&self, instance: &InstanceId) -> Result<(), Error> {
         let apply = |state: &mut State| {
-            if !state.is_deleting(instance) && !state.is_replacing(instance) {
+            if !state.is_deleting(instance) && !state.is_replacing(instance) && !state.is_dormant(instance) {
                 state.host.violations.push(format!("the endpoint of {instance} is closed though nobody deletes it"));
             }
             state.host.routes.remove(instance);

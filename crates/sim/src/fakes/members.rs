@@ -97,7 +97,8 @@ impl Members for SimMembers {
         let apply = |state: &mut State| {
             let restored = state.audit.status.get(instance).and_then(|status| status.restored.as_ref());
             let is_left_behind = restored.is_some_and(|restored| restored.left_behind.contains(&ordinal));
-            if !state.is_deleting(instance) && !state.is_replacing(instance) && !is_left_behind {
+            let hibernates = state.is_dormant(instance) && stop == Stop::Gracefully;
+            if !state.is_deleting(instance) && !state.is_replacing(instance) && !is_left_behind && !hibernates {
                 state.check_stop(instance, ordinal, stop);
             }
             let now = state.now;

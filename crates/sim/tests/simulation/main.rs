@@ -6,6 +6,7 @@ mod cancelled_password;
 mod clocks;
 mod dead_ends;
 mod executor_kit;
+mod hibernation;
 mod jobs;
 mod one_broken_member;
 mod releases;

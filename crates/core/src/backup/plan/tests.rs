@@ -20,7 +20,15 @@ fn id() -> InstanceId {
 
 fn plan(policies: &[Policy], snapshots: &[Snapshot], now: i64) -> Next {
     next(
-        &Observation { instance: &id(), born: at(0), ready: true, policies, snapshots, before_change: CHANGE },
+        &Observation {
+            instance: &id(),
+            born: at(0),
+            ready: true,
+            hibernating: false,
+            policies,
+            snapshots,
+            before_change: CHANGE,
+        },
         at(now),
     )
 }
@@ -121,6 +129,7 @@ fn nothing_is_begun_for_what_cannot_be_asked_but_what_was_deleted_goes() {
             instance: &id,
             born: at(0),
             ready: false,
+            hibernating: false,
             policies: &policies,
             snapshots: all,
             before_change: CHANGE,
@@ -264,4 +273,30 @@ fn retention_passes_over_what_is_being_restored() {
     all[0].hold_for("r", at(400));
     let policy = Policy { last_slot: Some(at(400)), ..policy("p", 86_400, 2) };
     assert_eq!(plan(&[policy], &all, 401), Next::Collect { name: "p-200".to_owned() });
+}
+
+#[test]
+fn hibernation_takes_no_snapshot_and_keeps_the_stored_ones() {
+    let (id, policies) = (id(), [policy("p", 600, 2)]);
+    let asleep = |snapshots: &[Snapshot]| {
+        let observation = Observation {
+            instance: &id,
+            born: at(0),
+            ready: true,
+            hibernating: true,
+            policies: &policies,
+            snapshots,
+            before_change: CHANGE,
+        };
+        next(&observation, at(1_000_000_000))
+    };
+    let mut all =
+        vec![taken("p", 600), taken("p", 1200), Snapshot { origin: Origin::BeforeHibernation, ..taken("final", 1300) }];
+    all[0].restore_test = Some(RestoreTestReport { at: at(0), passed: true, message: String::new(), millis: 1 });
+    all[1].restore_test = all[0].restore_test.clone();
+    assert_eq!(asleep(&all), Next::RestoreTest { name: "final-1300".to_owned() });
+    all[2].restore_test = all[0].restore_test.clone();
+    assert_eq!(asleep(&all), Next::Wait { until: None });
+    all.push(manual("late", 1400));
+    assert_eq!(asleep(&all), Next::Collect { name: "late".to_owned() });
 }

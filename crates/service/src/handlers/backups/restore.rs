@@ -224,6 +224,7 @@ impl Service {
             },
             cluster: ClusterSpec {
                 operation: None,
+                hibernate: None,
                 vpc_id,
                 service_subnet_id,
                 subnet_ids,

@@ -23,7 +23,10 @@ use cetcd_store::{
 use crate::{
     Context, Handler, Service,
     changes::commit::store_error,
-    handlers::lookup::{being_deleted, well_formed},
+    handlers::{
+        instances::hibernation::require_awake,
+        lookup::{being_deleted, well_formed},
+    },
 };
 
 /// The most snapshots of an instance that are recorded, those that policies take included.
@@ -47,6 +50,11 @@ impl Handler<CreateEtcdSnapshot> for Service {
             }
             if self.view.status(id).is_none_or(|status| status.cluster_id.is_none()) {
                 return Err(not_made(id));
+            }
+            require_awake(instance)?;
+            if self.view.status(id).is_some_and(|status| status.hibernation.is_some()) {
+                // The backup controller would drop the snapshot until the wake has finished.
+                self.require_unchanging(instance)?;
             }
             let key = records::snapshot_key(id, name);
             let present = self.stored_snapshot(id, name).await?;

@@ -9,6 +9,7 @@ use crate::Service;
 impl Service {
     /// Returns the targets of the members that may respond, the healthy ones first.
     pub(crate) async fn answering(&self, instance: &Instance) -> Result<Vec<Target>, Error> {
+        self.require_members_awake(instance)?;
         let mut members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
         members.retain(|member| matches!(member.phase, MemberPhase::Running | MemberPhase::Unhealthy));
         members.sort_by_key(|member| (member.phase != MemberPhase::Running, member.ordinal));

@@ -23,6 +23,10 @@ impl Handler<DescribeEtcdMembers> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         let status = self.view.status(&instance.id);
         let records = status.as_ref().map_or(&[][..], |status| &status.members);
+        if status.as_ref().is_some_and(|status| status.is_asleep()) {
+            let members = records.iter().map(|record| shown(&instance, record, None, 0));
+            return Ok(DescribeEtcdMembersResponse { members: Some(members.collect()) });
+        }
         let all = join_all(records.iter().map(|member| self.clusters.status(&instance, member))).await;
         let furthest = all.iter().flatten().map(applied).max().unwrap_or(0);
         let is_out_of_date = self.is_out_of_date(&instance, context.now);

@@ -43,6 +43,9 @@ impl Handler<DeleteEtcdInstance> for Service {
             if current.value.spec.meta.deletion_protection {
                 return Err(protected(&current.value));
             }
+            if request.discard_data != Some(true) {
+                self.require_final_backup(&current.value)?;
+            }
             let mut instance = current.value.clone();
             instance.spec.requests.deleting = true;
             crate::changes::ownership::require_owner(context, &current.value.spec, &instance.spec)?;

@@ -14,7 +14,7 @@ use cetcd_core::{
 };
 use cetcd_store::{Compare, records};
 
-use super::operations::require_unpaused;
+use super::{hibernation::require_awake, operations::require_unpaused};
 use crate::{
     Context, Handler, Service,
     changes::admission::{Intent, Rescue},
@@ -30,6 +30,7 @@ impl Handler<RecoverEtcdInstance> for Service {
     ) -> Result<RecoverEtcdInstanceResponse, Error> {
         if request.dry_run == Some(true) {
             let instance = self.visible(context, &request.instance_id)?;
+            self.require_members_awake(&instance)?;
             let status = self.view.status(&instance.id);
             return Ok(shown(context, &instance, status.as_deref()));
         }
@@ -43,6 +44,7 @@ impl Handler<RecoverEtcdInstance> for Service {
                 return Err(being_deleted(&instance.id));
             }
             require_unpaused(&instance)?;
+            require_awake(&instance)?;
             let status = self.view.status(&instance.id);
             if status.as_ref().is_some_and(|status| status.restore_under_way(&instance).is_some()) {
                 return Err(being_restored(&instance));

@@ -50,6 +50,7 @@ impl Handler<UpgradeEtcdInstance> for Service {
             return Ok(UpgradeEtcdInstanceResponse {});
         }
         self.require_unchanging(&instance)?;
+        super::hibernation::require_awake(&instance)?;
         self.require_running(context, &instance)?;
         self.converge(context, &request.instance_id, TaskKind::UpgradeInstance, |instance| {
             // From what members run, which is not what was wanted where an upgrade failed. To try that again is another.

@@ -57,7 +57,7 @@ impl StoredTargets {
         if record.is_some_and(|record| !is_owners(&record)) {
             return None;
         }
-        let status = self.view.status(&instance.id)?;
+        let status = self.view.status(&instance.id).filter(|status| !status.expects_no_service())?;
         let proxy = if is_read_by_proxy(&instance, &status) {
             let record = metrics_proxy::read(self.store.as_ref(), &self.sealer).await;
             let record =

@@ -33,8 +33,12 @@ impl Handler<DescribeEtcdHealth> for Service {
         let instance = self.visible(context, &request.instance_id)?;
         let conditions = self.monitor.all_conditions(&instance, context.now);
         let step = self.next_step(&instance, context.now);
+        let backup = self.final_backup(&instance);
         Ok(DescribeEtcdHealthResponse {
-            healthy: is_healthy(&conditions),
+            healthy: is_healthy(&conditions) && self.is_awake(&instance),
+            hibernation: self.hibernation_state(&instance),
+            final_backup_complete: backup.as_ref().map(|backup| backup.is_complete),
+            final_backup: backup.map(|backup| backup.name),
             conditions: Some(
                 conditions.iter().map(|condition| shown(context, &instance, condition, step.as_ref())).collect(),
             ),
@@ -64,7 +68,8 @@ impl Handler<DescribeEtcdHealthSummary> for Service {
             let backups = self.view.snapshots_of(&instance.id);
             EtcdHealthSummary {
                 instance_id: instance.id.to_string(),
-                healthy: is_healthy(&conditions),
+                healthy: is_healthy(&conditions) && self.is_awake(instance),
+                hibernation: self.hibernation_state(instance),
                 severity: worst.map_or("", |worst| worst.severity().as_str()).to_owned(),
                 trouble: context.language.of(title),
                 reason: context.text(&cause),
@@ -87,6 +92,10 @@ const HANDOVER: SignedDuration = SignedDuration::from_secs(3);
 pub(crate) const UNKNOWN_MEMBER: &str = "Unknown";
 
 impl Service {
+    fn is_awake(&self, instance: &Instance) -> bool {
+        self.view.status(&instance.id).is_none_or(|status| status.hibernation.is_none())
+    }
+
     fn stale_since(&self, instance: &Instance) -> Option<Timestamp> {
         self.monitor.staleness(&instance.id).map(|(since, _)| since)
     }

@@ -8,6 +8,7 @@
 #![allow(clippy::unwrap_used, missing_docs)]
 
 mod by_hand;
+mod hibernation;
 mod jobs;
 mod regressions;
 mod rules;

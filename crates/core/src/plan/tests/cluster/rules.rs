@@ -234,6 +234,9 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
             Err("nothing differs, and nobody was silent for long")
         }
         Action::Quarantine { .. } | Action::DropQuarantined { .. } => Err("what is whole stays where it is"),
+        Action::TakeFinalBackup | Action::RecordHibernation { .. } | Action::ShutDownMembers { .. } => {
+            Err("nobody asked to hibernate")
+        }
         Action::RemoveEndpoint | Action::Forget => Err("only a deletion takes apart"),
     }
 }

@@ -179,6 +179,8 @@ fn task(language: Language, name: &str) -> &str {
         "move_leader" => ["transfer leadership", "转移 Leader"],
         "defragment_members" => ["defragment members", "整理碎片"],
         "compact_history" => ["compact the history", "压缩历史版本"],
+        "hibernate_instance" => ["hibernate the instance", "休眠实例"],
+        "wake_instance" => ["wake the instance", "唤醒实例"],
         _ => [name, name],
     })
 }

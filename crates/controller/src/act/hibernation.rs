@@ -1,0 +1,57 @@
+//! The actions of a hibernation.
+
+use cetcd_core::{
+    backup::Origin,
+    hibernation::{Hibernation, Stage},
+    observed::ObservedMember,
+};
+use cetcd_runtime::Stop;
+use cetcd_store::records;
+use futures::future::join_all;
+
+use super::{Subject, job::Output, maintenance::snapshot_for_change, settled, write_status};
+use crate::{Result, World};
+
+pub(super) async fn back_up(world: &World, subject: &Subject<'_>) -> Result<Output> {
+    Ok(Output::FinalBackup { name: snapshot_for_change(world, subject, Origin::BeforeHibernation).await?.name })
+}
+
+pub(super) async fn note_backup(world: &World, subject: &Subject<'_>, name: &str) -> Result<()> {
+    let mut status = subject.status.value.clone();
+    status.final_backup = Some(name.to_owned());
+    write_status(world, subject, &status).await
+}
+
+pub(super) async fn record(world: &World, subject: &Subject<'_>, stage: Stage) -> Result<()> {
+    let (instance, mut status) = (&subject.instance.value, subject.status.value.clone());
+    if status.hibernation.is_none() && instance.spec.cluster.hibernate.is_some_and(|request| request.skip_backup) {
+        // A name from an earlier request is not the final backup of this one.
+        status.final_backup = None;
+    }
+    if stage == Stage::Stopping && status.is_asleep() {
+        status.final_revision = None;
+    }
+    if stage == Stage::Asleep {
+        // Clients could write between the start of the final backup and the closing of the endpoint.
+        let examined =
+            join_all(status.members.iter().map(|member| world.members.examine(&instance.id, member.ordinal)));
+        let highest = examined.await.into_iter().flatten().map(|data| data.revision).max();
+        status.final_revision = status.final_revision.max(highest);
+    }
+    status.hibernation = Some(Hibernation { stage, since: world.clock.now() });
+    // Other instances wait for a refresh that has begun. The wake starts every member as this release does.
+    status.refreshing = false;
+    let txn = subject.unless_changed().then(records::put_status(&instance.id, &status));
+    settled(world.store.txn(txn).await?.succeeded, "the desired state")
+}
+
+/// The leader stops last. Otherwise it would wait to transfer its leadership to a member that is stopping too.
+pub(super) async fn shut_down(world: &World, subject: &Subject<'_>, ordinals: &[u32]) -> Result<()> {
+    let leads = |ordinal: &u32| subject.observed.member(*ordinal).is_some_and(ObservedMember::leads);
+    let (leaders, followers): (Vec<u32>, Vec<u32>) = ordinals.iter().copied().partition(leads);
+    for group in [followers, leaders] {
+        let stop = |ordinal| world.members.stop(&subject.instance.value.id, ordinal, Stop::Gracefully);
+        join_all(group.into_iter().map(stop)).await.into_iter().collect::<Result<(), _>>()?;
+    }
+    Ok(())
+}

@@ -1,0 +1,24 @@
+//! The objects of a hibernated instance.
+
+use super::{Change, Verb};
+use crate::{
+    manifests::{MEMBER, Manifests, PROXY},
+    object::{Kind, Object},
+};
+
+impl Manifests<'_> {
+    /// Turns the changes for a running instance into those for a hibernated one. Pods and their disruption budgets are
+    /// removed. Claims are left exactly as they are, and everything else is kept up to date.
+    pub(super) fn while_asleep(&self, mut all: Vec<Change>) -> Vec<Change> {
+        let left_alone = [Kind::Pod, Kind::PodDisruptionBudget, Kind::PersistentVolumeClaim];
+        all.retain(|change| !left_alone.contains(&change.object.kind()));
+        // Kubernetes deletes a terminating claim, with its data, as soon as its pod is gone.
+        let keeps_claim = |pod: &Object| {
+            self.present.get(Kind::PersistentVolumeClaim, pod.name()).is_some_and(Object::is_terminating)
+        };
+        let pods = self.present.pods(MEMBER).chain(self.present.pods(PROXY)).filter(|pod| !keeps_claim(pod));
+        let unwanted = pods.chain(self.present.all(Kind::PodDisruptionBudget));
+        all.extend(unwanted.filter(|object| !object.is_terminating()).map(|object| Verb::Delete.of(object)));
+        all
+    }
+}

@@ -1,0 +1,166 @@
+//! HibernateEtcdInstance and WakeEtcdInstance, and the refusals of other requests during a hibernation.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        HibernateEtcdInstance, HibernateEtcdInstanceRequest, HibernateEtcdInstanceResponse, WakeEtcdInstance,
+        WakeEtcdInstanceRequest, WakeEtcdInstanceResponse,
+    },
+};
+use cetcd_core::{
+    Instance,
+    hibernation::{Hibernate, is_hibernated},
+    progress::phase,
+    status::Phase,
+    task::TaskKind,
+};
+
+use crate::{
+    Context, Handler, Service,
+    changes::{admission::Intent, converge::ChangeOptions},
+    handlers::lookup::being_deleted,
+};
+
+/// The snapshot that was taken for a hibernation.
+pub(crate) struct FinalBackup {
+    pub name: String,
+    /// Whether it is known to have the last revision that the members wrote.
+    pub is_complete: bool,
+}
+
+impl Handler<HibernateEtcdInstance> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: HibernateEtcdInstanceRequest,
+    ) -> Result<HibernateEtcdInstanceResponse, Error> {
+        let skip_backup = request.skip_backup.unwrap_or(false);
+        self.switch(context, &request.instance_id, TaskKind::HibernateInstance, |instance| {
+            if instance.spec.cluster.hibernate.is_none() {
+                self.require_ready_to_hibernate(context, instance)?;
+            } else if !skip_backup || self.view.status(&instance.id).is_some_and(|status| status.is_dormant()) {
+                return Ok(());
+            }
+            instance.spec.cluster.hibernate = Some(Hibernate { skip_backup });
+            Ok(())
+        })
+        .await?;
+        Ok(HibernateEtcdInstanceResponse {})
+    }
+}
+
+impl Handler<WakeEtcdInstance> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: WakeEtcdInstanceRequest,
+    ) -> Result<WakeEtcdInstanceResponse, Error> {
+        self.switch(context, &request.instance_id, TaskKind::WakeInstance, |instance| {
+            instance.spec.cluster.hibernate = None;
+            Ok(())
+        })
+        .await?;
+        Ok(WakeEtcdInstanceResponse {})
+    }
+}
+
+impl Service {
+    /// Accepts a change that replaces an open task of either kind.
+    async fn switch(
+        &self,
+        context: &Context,
+        id: &str,
+        kind: TaskKind,
+        change: impl Fn(&mut Instance) -> Result<(), Error> + Send + Sync,
+    ) -> Result<(), Error> {
+        let change = |instance: &mut Instance| {
+            if instance.spec.requests.deleting { Err(being_deleted(&instance.id)) } else { change(instance) }
+        };
+        self.retry(id, || async {
+            let options = ChangeOptions { intent: Intent::Hibernation, ..ChangeOptions::default() };
+            Ok(self.try_converge(context, id, kind, &change, options).await?.then_some(()))
+        })
+        .await
+    }
+
+    /// Refuses an unhealthy cluster, which might not start again. Admission decides about an open task.
+    fn require_ready_to_hibernate(&self, context: &Context, instance: &Instance) -> Result<(), Error> {
+        let id = &instance.id;
+        let phase = phase(instance, self.view.status(id).as_deref(), None, context.now);
+        if matches!(phase, Phase::Running | Phase::Isolated) || self.changing_task(id).is_some() {
+            return Ok(());
+        }
+        let phase = phase.as_str();
+        Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The instance `{id}` is {phase}. It can hibernate only when it is running and all members are healthy. See `cetcd status {id}`."
+            ),
+            format!("实例 `{id}` 当前状态为 {phase}，所有成员正常运行后才能休眠。请查看 `cetcd status {id}`。"),
+        ))
+    }
+
+    /// The API's word for the progress of a hibernation.
+    pub(crate) fn hibernation_state(&self, instance: &Instance) -> Option<String> {
+        let status = self.view.status(&instance.id)?;
+        let state = match instance.spec.cluster.hibernate {
+            _ if instance.spec.requests.deleting => None,
+            Some(_) if is_hibernated(instance, &status) => Some("hibernated"),
+            Some(_) => Some("hibernating"),
+            None => status.hibernation.map(|_| "waking"),
+        };
+        state.map(str::to_owned)
+    }
+
+    /// The final backup, if it can be restored.
+    pub(crate) fn final_backup(&self, instance: &Instance) -> Option<FinalBackup> {
+        let status = self.view.status(&instance.id).filter(|status| status.hibernation.is_some())?;
+        let name = status.final_backup.clone()?;
+        let snapshots = self.view.snapshots_of(&instance.id);
+        let snapshot = snapshots.iter().find(|one| one.name == name && one.is_good() && one.trouble.is_none())?;
+        let revision = snapshot.contents.as_ref()?.revision;
+        Some(FinalBackup { name, is_complete: status.final_revision.is_some_and(|last| revision >= last) })
+    }
+
+    /// Refuses to delete a hibernated instance whose members have the only copy of some data. An owner who has the backups
+    /// deleted too wants no copy.
+    pub(crate) fn require_final_backup(&self, instance: &Instance) -> Result<(), Error> {
+        let id = &instance.id;
+        let is_stopped =
+            instance.spec.cluster.hibernate.is_some() && self.view.status(id).is_some_and(|status| status.is_dormant());
+        let (problem, problem_zh) = match self.final_backup(instance) {
+            _ if !is_stopped || instance.spec.meta.delete_backups => return Ok(()),
+            Some(backup) if backup.is_complete => return Ok(()),
+            Some(_) => ("its final backup may lack the last writes", "最终备份可能缺少最后的写入"),
+            None => ("it has no usable final backup", "没有可用的最终备份"),
+        };
+        Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The instance `{id}` is hibernated, and {problem}. To keep all data, run `cetcd wake {id}` and take a snapshot. To delete it anyway, run `cetcd delete {id} --discard-data` (DiscardData)."
+            ),
+            format!(
+                "实例 `{id}` 正在休眠，且{problem_zh}。如需保留全部数据，请先执行 `cetcd wake {id}` 并创建快照。如仍要删除，请执行 `cetcd delete {id} --discard-data`（DiscardData）。"
+            ),
+        ))
+    }
+
+    /// Refuses a read of the cluster's data once a hibernation is stopping the members.
+    pub(crate) fn require_members_awake(&self, instance: &Instance) -> Result<(), Error> {
+        let is_dormant = self.view.status(&instance.id).is_some_and(|status| status.is_dormant());
+        if is_dormant { require_awake(instance) } else { Ok(()) }
+    }
+}
+
+/// Refuses a change that needs running members.
+pub(crate) fn require_awake(instance: &Instance) -> Result<(), Error> {
+    if instance.spec.cluster.hibernate.is_none() {
+        return Ok(());
+    }
+    let id = &instance.id;
+    Err(Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` is hibernated. Wake it first: `cetcd wake {id}` (WakeEtcdInstance)."),
+        format!("实例 `{id}` 正在休眠，请先执行 `cetcd wake {id}`（WakeEtcdInstance）将其唤醒。"),
+    ))
+}

@@ -1,0 +1,8 @@
+//! Hibernation, through the real handlers.
+
+#[test]
+fn hibernation_survives_failures_crashes_and_lost_data() {
+    for seed in 0..80 {
+        cetcd_sim::hibernation::run(seed).unwrap();
+    }
+}
