@@ -12,10 +12,10 @@ use crate::{
     hibernation::{Hibernate, Hibernation, Stage},
 };
 
-fn plan(state: &State, is_requested: bool, stage: Option<Stage>) -> Step {
+fn plan(state: &State, is_requested: bool, reached: Option<Stage>) -> Step {
     let (mut instance, mut status, mut observed) = state.build();
     instance.spec.cluster.hibernate = is_requested.then(Hibernate::default);
-    status.hibernation = stage.map(|stage| Hibernation { stage, since: now() });
+    status.hibernation = reached.map(|stage| Hibernation { stage, since: now() });
     observed.endpoint.routed = state.endpoint_serving;
     state.given().plan(&instance, &status, &observed, now())
 }
@@ -60,22 +60,25 @@ fn request_delays_no_repair_and_backs_up_only_a_healthy_cluster() {
 fn every_state_falls_asleep_without_repairs_and_wakes_from_every_step() {
     let mut walker = Walker::new();
     for start in every_state() {
-        let (mut state, mut stage) = (start, Stage::Stopping);
+        let (mut state, mut reached) = (start, Stage::Stopping);
         for steps in 0.. {
             assert!(steps < 4, "{start:?} does not fall asleep");
-            assert_eq!(plan(&state, false, Some(stage)), Step::Act(Action::RecordHibernation { stage: Stage::Waking }));
+            assert_eq!(
+                plan(&state, false, Some(reached)),
+                Step::Act(Action::RecordHibernation { stage: Stage::Waking })
+            );
             wakes(&mut walker, state);
-            match plan(&state, true, Some(stage)) {
+            match plan(&state, true, Some(reached)) {
                 Step::Act(Action::RemoveEndpoint) => (state.endpoint_serving, state.backends) = (false, 0),
                 Step::Act(Action::ShutDownMembers { ordinals }) if !state.endpoint_serving => {
                     state = stopped(state, &ordinals);
                 }
-                Step::Act(Action::RecordHibernation { stage: Stage::Asleep }) => stage = Stage::Asleep,
+                Step::Act(Action::RecordHibernation { stage: Stage::Asleep }) => reached = Stage::Asleep,
                 Step::Converged => break,
                 other => panic!("{other:?} in {state:?}"),
             }
         }
-        assert_eq!((stage, state.count(Kind::runs), state.endpoint_serving), (Stage::Asleep, 0, false), "{start:?}");
+        assert_eq!((reached, state.count(Kind::runs), state.endpoint_serving), (Stage::Asleep, 0, false), "{start:?}");
     }
 }
 
