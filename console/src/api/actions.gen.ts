@@ -298,6 +298,7 @@ export interface DeleteAccessKeyResponse {
 
 export interface DeleteEtcdInstanceRequest {
   InstanceId: string
+  DiscardData?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -561,6 +562,9 @@ export interface DescribeEtcdHealthResponse {
   StaleSince?: string | null
   DataLost: boolean
   SharedHosts?: EtcdSharedHost[] | null
+  Hibernation?: string | null
+  FinalBackup?: string | null
+  FinalBackupComplete?: boolean | null
   RequestId: string
 }
 

@@ -227,6 +227,7 @@ export interface EtcdHealthSummary {
   DatabaseSize?: number | null
   StaleSince?: string | null
   PublicEndpoint?: string | null
+  Hibernation?: string | null
 }
 
 export interface EtcdKey {

@@ -35,6 +35,8 @@ pub(crate) enum Intent {
     Corrects(TaskKind, Fact),
     /// It replaces a user's CA that has expired. No task can finish before that.
     ReplacesExpiredCa,
+    /// It hibernates or wakes the instance, and replaces an open task that does either.
+    Hibernation,
     /// A disaster recovery.
     Rescue(Rescue),
 }
@@ -125,6 +127,11 @@ impl Service {
             }
             Intent::Rescue(Rescue::Restore) => Fact::OvertakenByRestore,
             Intent::ReplacesExpiredCa => return Ok((Admission::Joins, txn)),
+            Intent::Hibernation if matches!(task.kind, TaskKind::HibernateInstance | TaskKind::WakeInstance) => {
+                // Cancelling the new task leads back to the request that it replaces.
+                task.before = None;
+                if wanted.cluster.hibernate.is_some() { Fact::HibernationRequested } else { Fact::WakeRequested }
+            }
             Intent::Corrects(kind, why) if is_stuck(kind) => why,
             // Cancelling a change of attributes reverts the password, so a password cannot join one.
             Intent::Password { .. } if is_stuck(TaskKind::ModifyAttribute) => Fact::OvertakenByPassword,
@@ -133,7 +140,9 @@ impl Service {
                 let joins = only_supplies_password(&instance.spec, wanted, auth_is_on || is_awaited);
                 return if joins { Ok((Admission::Joins, txn)) } else { Err(busy(&task)) };
             }
-            Intent::Change | Intent::Password { .. } | Intent::Corrects(..) => return Err(busy(&task)),
+            Intent::Change | Intent::Password { .. } | Intent::Corrects(..) | Intent::Hibernation => {
+                return Err(busy(&task));
+            }
         };
         // A state that could not be reached is nothing to go back to.
         let before = task.before.take().filter(|_| !is_rescue).unwrap_or_else(|| Box::new(instance.spec));
@@ -160,7 +169,10 @@ impl Service {
 fn could_block(task: &Task, rescue: Rescue) -> bool {
     match task.kind {
         _ if rescue == Rescue::Delete => false,
-        TaskKind::UpgradeInstance | TaskKind::ModifyConfiguration | TaskKind::EnableInternet => true,
+        TaskKind::UpgradeInstance
+        | TaskKind::ModifyConfiguration
+        | TaskKind::EnableInternet
+        | TaskKind::HibernateInstance => true,
         // Its new members may have no addresses.
         TaskKind::ResizeInstance | TaskKind::ModifyAttribute => {
             task.steps.iter().any(|step| step.name == StepName::PrepareEnv && step.state == StepState::Failed)
@@ -171,7 +183,8 @@ fn could_block(task: &Task, rescue: Rescue) -> bool {
         | TaskKind::RecoverInstance
         | TaskKind::CreateSnapshot
         | TaskKind::RotateCredentials
-        | TaskKind::DisableInternet => false,
+        | TaskKind::DisableInternet
+        | TaskKind::WakeInstance => false,
     }
 }
 

@@ -229,6 +229,7 @@ impl Service {
             },
             cluster: ClusterSpec {
                 operation: None,
+                hibernate: None,
                 vpc_id,
                 service_subnet_id,
                 subnet_ids,
