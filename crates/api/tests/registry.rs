@@ -64,8 +64,12 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 2] =
-    [("CreateEtcdInstance", "AllowedNetworks"), ("DescribeEtcdCredentials", "Temporary")];
+const EXTENSION_PARAMETERS: [(&str, &str); 4] = [
+    ("CreateEtcdInstance", "AllowedNetworks"),
+    ("CreateEtcdInstance", "PodSettings"),
+    ("CreateEtcdInstance", "StorageClass"),
+    ("DescribeEtcdCredentials", "Temporary"),
+];
 
 #[test]
 fn every_action_is_declared_as_the_specification_has_it() {

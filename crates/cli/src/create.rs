@@ -56,6 +56,13 @@ pub struct Create {
     /// Disk size per member in GB
     #[arg(long)]
     disk_size: Option<u64>,
+    /// On Kubernetes: storage class of the members' volumes [default: that of the subnet or VPC]
+    #[arg(long, value_name = "NAME")]
+    storage_class: Option<String>,
+    /// On Kubernetes: tolerations, nodeSelector, affinity, priorityClassName, imagePullSecrets, labels and annotations
+    /// of the pods, as a JSON object
+    #[arg(long, value_name = "JSON")]
+    pod_settings: Option<String>,
     /// Turn on deletion protection
     #[arg(long)]
     protect: bool,
@@ -119,6 +126,12 @@ fn parameters(client: &Client, create: &Create) -> Result<Document<CreateEtcdIns
     }
     if !create.allow.is_empty() {
         parameters.set(|f| f.allowed_networks, create.allow.iter().map(ToString::to_string).collect::<Vec<_>>());
+    }
+    if let Some(class) = &create.storage_class {
+        parameters.set(|f| f.storage_class, class.clone());
+    }
+    if let Some(settings) = &create.pod_settings {
+        parameters.set(|f| f.pod_settings, settings.clone());
     }
     if create.protect {
         parameters.set(|f| f.deletion_protection, true);

@@ -43,7 +43,8 @@ mod tests {
     fn every_next_step_is_a_valid_command() {
         use cetcd_core::next_step::NextStep::*;
         let (id, cancel) = (InstanceId::parse("etcd-abcd1234").unwrap(), Cancel { task: "task".to_owned() });
-        let steps = [Wait, ReadLogs, Renew, Resume, SupplyPassword, cancel, Recover, Restore, Unprotect, Delete];
+        let steps =
+            [Wait, ReadLogs, AdmitPod, Renew, Resume, SupplyPassword, cancel, Recover, Restore, Unprotect, Delete];
         let without_backup = [None, Some("nightly".to_owned())].map(|snapshot| RestoreWithoutBackup { snapshot });
         let before_backup = [RecoverBeforeRestore, CancelRestore { task: "task".to_owned() }];
         for step in steps.into_iter().chain(without_backup).chain(before_backup) {

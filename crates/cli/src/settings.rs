@@ -48,6 +48,10 @@ pub struct Settings {
     /// Upgrade to new patch releases automatically, during the maintenance window and after a restore test
     #[arg(long, value_parser = ["off", "patch"])]
     auto_upgrade: Option<String>,
+    /// On Kubernetes: tolerations, nodeSelector, affinity, priorityClassName, imagePullSecrets, labels and annotations
+    /// of the pods, as a JSON object. Replaces the current settings. An empty value clears them
+    #[arg(long = "pod-settings", value_name = "JSON")]
+    pods: Option<String>,
     #[command(flatten)]
     wait: Wait,
 }
@@ -66,6 +70,7 @@ pub fn run(client: &Client, settings: &Settings, format: Format) -> Result<()> {
         heartbeat_interval: settings.heartbeat_interval,
         election_timeout: settings.election_timeout,
         lease_checkpoints: settings.lease_checkpoints.as_ref().map(|state| state == "on"),
+        pod_settings: settings.pods.clone(),
         maintenance_window: settings.window.clone(),
         auto_upgrade: settings.auto_upgrade.as_deref().map(|name| serde_json::from_value(name.into())).transpose()?,
     };

@@ -405,7 +405,10 @@ fn peer_request(instance: &Instance, member: &MemberRecord) -> Request {
 /// Clients reach a member through the endpoint, directly, by the instance's name, or by names of their own.
 fn server_request(instance: &Instance, status: &Status, member: &MemberRecord) -> Request {
     let mut dns = BTreeSet::from([format!("{}.{}.cetcd.local", instance.id, instance.region), "localhost".to_owned()]);
-    dns.extend(instance.spec.hosting.kubernetes().map(|on| format!("{}.{}.svc", instance.id, on.namespace)));
+    if let Some(on) = instance.spec.hosting.kubernetes() {
+        let domain = status.cluster_domain.as_deref().unwrap_or(cetcd_core::network::DEFAULT_CLUSTER_DOMAIN);
+        dns.extend(on.service_names(instance.id.as_str(), domain));
+    }
     dns.extend(instance.spec.cluster.custom_domains.iter().map(|name| name.to_ascii_lowercase()));
     let mut ips = BTreeSet::from([member.client.ip(), IpAddr::from([127, 0, 0, 1])]);
     ips.extend(status.endpoint.map(|endpoint| endpoint.ip()));

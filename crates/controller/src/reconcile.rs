@@ -236,6 +236,14 @@ impl Reconciler {
         // A cluster that does not let the control plane in is waited for, and its owner can help.
         // So it is with a public address that cannot be had.
         let not_open = observed.endpoint.public.as_ref().and_then(|public| public.error.as_deref());
+        // A refusal by Kubernetes is reported between the retries too, and is the cause of whatever else fails.
+        if let Some(pods) = observed.drift.as_ref().map(|drift| &drift.pods)
+            && let Some(trouble) = &pods.trouble
+            && (pods.refused_member.is_some() || self.failure.reason().or(observed.refused.as_deref()).is_none())
+            && decision.step != Step::Converged
+        {
+            return Reason::words(trouble).and(pods.refused_member.map(|ordinal| Fact::PodRefused { ordinal }));
+        }
         match self.failure.reason().or(observed.refused.as_deref()).or(not_open) {
             _ if decision.step == Step::Converged => Reason::default(),
             Some(words) if observed.refused.is_some() || self.failure.is_login_rejected() => {

@@ -128,6 +128,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         next.rotation.settled = next.rotation.trust;
         next.operation = None;
     }
+    next.cluster_domain = instance.spec.hosting.kubernetes().and(findings.inputs.policies.cluster_domain.clone());
     next.halt = halt::remaining(&findings.inputs).cloned();
     next.defragmenting = status.defragmenting.filter(|running| running.continues(observed, now));
     restore::note(&mut next, observed);

@@ -111,7 +111,7 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
-    /// Record that a member on an unreachable machine fills no place any more.
+    /// Record that a member fills no place any more, so that it is replaced.
     RetireMember {
         /// Which.
         ordinal: u32,

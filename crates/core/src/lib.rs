@@ -36,6 +36,7 @@ pub mod owner;
 mod parse;
 pub mod patching;
 pub mod plan;
+pub mod pods;
 pub mod policies;
 pub mod presence;
 pub mod progress;

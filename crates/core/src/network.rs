@@ -2,6 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::pods::{PodSettings, PodUser, is_default};
+
+/// The DNS domain of most Kubernetes clusters.
+pub const DEFAULT_CLUSTER_DOMAIN: &str = "cluster.local";
+
 /// A VPC with its subnets; the same ones exist in every region unless `region` is set.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -25,6 +30,18 @@ pub struct Vpc {
     /// On Kubernetes: what is in front of the members of new instances.
     #[serde(default)]
     pub endpoint: EndpointKind,
+    /// On Kubernetes: additions to the pod settings of all networks.
+    #[serde(default, deserialize_with = "PodSettings::from_setting", skip_serializing_if = "is_default")]
+    pub pod_settings: PodSettings,
+    /// On Kubernetes: the user of its pods, if it differs from that of all networks.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub pod_user: Option<PodUser>,
+    /// On Kubernetes: whether instances may have pod settings of their own.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub instance_pod_settings: bool,
+    /// On Kubernetes: whether public Services get node ports, which the allowed networks do not protect.
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub node_ports: bool,
 }
 
 /// What runs members.
@@ -56,6 +73,20 @@ pub struct OnKubernetes {
     pub namespace: String,
     /// What is in front of its members.
     pub endpoint: EndpointKind,
+}
+
+impl OnKubernetes {
+    /// The DNS names of the Service `service` in this namespace.
+    pub fn service_names(&self, service: &str, cluster_domain: &str) -> Vec<String> {
+        let qualified = format!("{service}.{}", self.namespace);
+        let mut names =
+            vec![service.to_owned(), format!("{qualified}.svc"), format!("{qualified}.svc.{cluster_domain}")];
+        // A name whose last label is a number is not valid in a certificate.
+        if !self.namespace.bytes().all(|byte| byte.is_ascii_digit()) {
+            names.push(qualified);
+        }
+        names
+    }
 }
 
 /// A subnet: one zone of its region.

@@ -10,7 +10,7 @@ use crate::{
     plan::restore::{awaits_backup, would_back_up},
     reason::Fact,
     recovery::QuorumState,
-    status::Lack,
+    status::{Lack, MemberRecord},
 };
 
 /// How long members that may have data are given to come back, before the status suggests giving up on them.
@@ -23,6 +23,8 @@ pub enum NextStep {
     Wait,
     /// Find out why members that may still have data are down.
     ReadLogs,
+    /// Change the quota or policy by which Kubernetes refuses a member's pod.
+    AdmitPod,
     /// Renew the prepaid period.
     Renew,
     /// End the pause.
@@ -97,6 +99,11 @@ impl Situation<'_> {
         if awaits_password(status) {
             return Some(NextStep::SupplyPassword);
         }
+        // No recovery or restore can start a member that has no pod.
+        if status.quorum != QuorumState::Held && refused_member(status).is_some_and(|member| member.identity.is_some())
+        {
+            return Some(NextStep::AdmitPod);
+        }
         let is_restoring = status.restore_under_way(instance).is_some();
         // The safety backup is the only step of a restore that needs the old cluster.
         let needs_backup = awaits_backup(instance, status);
@@ -110,7 +117,7 @@ impl Situation<'_> {
         let cancel = task.filter(can_be_cancelled).map(|task| task.id.clone());
         let cancel =
             cancel.map(|task| if needs_backup { NextStep::CancelRestore { task } } else { NextStep::Cancel { task } });
-        cancel.or(is_restoring.then_some(NextStep::Wait))
+        cancel.or(refused_member(status).map(|_| NextStep::AdmitPod)).or(is_restoring.then_some(NextStep::Wait))
     }
 
     fn without_quorum(&self) -> Option<NextStep> {
@@ -154,12 +161,22 @@ pub fn awaits_password(status: &Status) -> bool {
     failing.flat_map(|condition| condition.reason.facts()).any(|fact| *fact == Fact::AwaitsRootPassword)
 }
 
+/// The member whose pod or claim Kubernetes refuses to create.
+fn refused_member(status: &Status) -> Option<&MemberRecord> {
+    let failing = status.conditions.iter().filter(|one| one.kind == ConditionKind::Reconciled && !one.holds);
+    failing.flat_map(|condition| condition.reason.facts()).find_map(|fact| match fact {
+        Fact::PodRefused { ordinal } => status.member(*ordinal),
+        _ => None,
+    })
+}
+
 impl NextStep {
     /// Whether the step replaces the general advice of a failing condition. Causes such as a full disk keep their own.
     pub fn answers(&self, kind: ConditionKind) -> bool {
         let is_about_cluster = kind.is_about_serving() || kind == ConditionKind::Reconciled;
         match self {
             Self::SupplyPassword
+            | Self::AdmitPod
             | Self::Restore
             | Self::RestoreWithoutBackup { .. }
             | Self::Unprotect
@@ -176,6 +193,7 @@ impl NextStep {
         match self {
             Self::Wait => format!("cetcd tasks {id}"),
             Self::ReadLogs => format!("cetcd logs {id}"),
+            Self::AdmitPod => format!("cetcd events {id}"),
             Self::Renew => format!("cetcd renew {id} --months 1"),
             Self::Resume => format!("cetcd resume {id}"),
             Self::SupplyPassword => format!("cetcd auth password {id}"),
@@ -204,6 +222,10 @@ impl NextStep {
             Self::ReadLogs => [
                 "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. If they are lost for good, restore a snapshot.",
                 "所有成员都无法连接，但部分成员可能仍有数据。请用 COMMAND 查看原因。若它们已彻底丢失，请从快照恢复。",
+            ],
+            Self::AdmitPod => [
+                "Kubernetes refuses to create a member's pod or claim. COMMAND shows its reason. Raise the ResourceQuota, or change the LimitRange or policy that the reason names. cetcd then continues by itself.",
+                "Kubernetes 拒绝创建某个成员的 Pod 或 PVC，可用 COMMAND 查看原因。请提高 ResourceQuota，或修改原因中提到的 LimitRange 或策略，之后 cetcd 会自动继续。",
             ],
             Self::Renew => [
                 "The prepaid period has expired, so changes are refused. Run COMMAND first.",

@@ -80,6 +80,19 @@ pub struct Drift {
     pub objects: String,
     /// Whether a change can be tried now. What was just tried waits, and keeps nothing else from being healed.
     pub is_due: bool,
+    /// Pods that cannot run or must be replaced.
+    pub pods: PodDrift,
+}
+
+/// The part of a [`Drift`] that needs more than applying objects.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct PodDrift {
+    /// Why Kubernetes refuses an object or cannot run a trial pod. A person has to fix the cause.
+    pub trouble: Option<String>,
+    /// A member whose pod or claim Kubernetes refuses to create.
+    pub refused_member: Option<u32>,
+    /// A member with outdated pod settings. A trial pod has shown that the new settings work.
+    pub replaceable: Option<u32>,
 }
 
 /// The hash of a member's keys.

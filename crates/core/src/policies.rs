@@ -18,6 +18,8 @@ pub struct Policies {
     pub quarantine_retention: SignedDuration,
     /// How long the machine of a member may be unreachable before the member is replaced; for ever where absent.
     pub replace_after: Option<SignedDuration>,
+    /// The DNS domain of the Kubernetes cluster, unless it is the default one.
+    pub cluster_domain: Option<String>,
     /// Whether a prepaid instance lets no client in once its lease has ended; else it continues.
     pub isolate_expired: bool,
     /// When a disk is nearly full, so that what is kept in quarantine goes earlier.

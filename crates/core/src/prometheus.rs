@@ -174,8 +174,11 @@ pub fn wanted_by(instance: &Instance) -> Option<&str> {
 
 /// Whether a Prometheus reads the instance's members through the metrics proxy. It asks them directly where they speak plain
 /// http to everybody, and where an earlier release started one: that one serves metrics at its port for clients alone.
+/// Members in pods have a metrics port of their own.
 pub fn is_read_by_proxy(instance: &Instance, status: &Status) -> bool {
-    instance.spec.cluster.security.https && status.members.iter().all(|member| member.metrics_socket)
+    instance.spec.hosting.is_process()
+        && instance.spec.cluster.security.https
+        && status.members.iter().all(|member| member.metrics_socket)
 }
 
 /// How far an instance is from being watched by the Prometheus it should be watched by.

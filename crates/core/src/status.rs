@@ -53,6 +53,9 @@ pub struct Status {
     /// Where else clients connect, while the instance is, or was a moment ago, open to the public.
     #[serde(default)]
     pub public: Option<PublicAddress>,
+    /// On Kubernetes: the cluster's DNS domain for the server certificates, unless it is the default one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_domain: Option<String>,
     /// Every member that is or may be running, by ordinal. A record is written before the member is started.
     pub members: Vec<MemberRecord>,
     /// No new member has a lower ordinal. It is raised where something of a member that left may remain under its name.
@@ -203,7 +206,7 @@ pub struct MemberRecord {
     /// do not.
     #[serde(default)]
     pub metrics_socket: bool,
-    /// Its machine was unreachable for too long: it fills no place any more, even if it comes back.
+    /// It is being replaced, for example because its machine was unreachable for too long. It fills no place any more.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retired: bool,
     /// The Kubernetes node that it was last seen on.

@@ -51,7 +51,13 @@ impl Client {
 
     /// The members that it reads, by instance.
     pub fn targets(&self) -> Result<BTreeMap<InstanceId, Vec<Target>>> {
-        Ok(targets(&self.get("/api/v1/targets?state=active")?))
+        Ok(targets(&self.get("/api/v1/targets?state=active")?, member_by_job))
+    }
+
+    /// The members that it has discovered as pods in the scrape pool `pool`, by instance.
+    pub fn pod_targets(&self, pool: &str) -> Result<BTreeMap<InstanceId, Vec<Target>>> {
+        let pool = pool.bytes().map(|byte| format!("%{byte:02X}")).collect::<Vec<_>>().concat();
+        Ok(targets(&self.get(&format!("/api/v1/targets?state=active&scrapePool={pool}"))?, member_by_pod))
     }
 
     fn get(&self, path: &str) -> Result<String> {
@@ -78,20 +84,33 @@ impl Client {
     }
 }
 
+/// The instance and the member of a target in one of our jobs.
+fn member_by_job(target: &Value) -> Option<(InstanceId, String)> {
+    let labels = &target["labels"];
+    Some((InstanceId::parse(labels["instance"].as_str()?)?, labels["member"].as_str().unwrap_or_default().to_owned()))
+}
+
+/// The instance and the member of a discovered pod. It uses the labels before relabelling, which is the operator's choice.
+fn member_by_pod(target: &Value) -> Option<(InstanceId, String)> {
+    let label = |name: &str| target["discoveredLabels"][format!("__meta_kubernetes_pod_label_cetcd_{name}")].as_str();
+    let instance = InstanceId::parse(label("instance")?)?;
+    let member = instance.member_name(label("ordinal")?.parse().ok()?);
+    Some((instance, member))
+}
+
 /// What an answer says of targets that are members of ours. What is not understood is left out.
-fn targets(answer: &str) -> BTreeMap<InstanceId, Vec<Target>> {
+fn targets(answer: &str, identify: fn(&Value) -> Option<(InstanceId, String)>) -> BTreeMap<InstanceId, Vec<Target>> {
     let answer: Value = serde_json::from_str(answer).unwrap_or_default();
     let mut found: BTreeMap<InstanceId, Vec<Target>> = BTreeMap::new();
     for target in answer["data"]["activeTargets"].as_array().into_iter().flatten() {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        let labels = &target["labels"];
-        let Some(instance) = labels["instance"].as_str().and_then(InstanceId::parse) else { continue };
+        let Some((instance, member)) = identify(target) else { continue };
         let up = match target["health"].as_str() {
             Some("up") => Some(true),
             Some("down") => Some(false),
             _ => None,
         };
-        let target = Target { member: text(&labels["member"]), up, error: text(&target["lastError"]) };
+        let target = Target { member, up, error: text(&target["lastError"]) };
         found.entry(instance).or_default().push(target);
     }
     found
@@ -108,12 +127,22 @@ mod tests {
             {"labels":{"instance":"etcd-aaaaaaaa","member":"etcd-aaaaaaaa-etcd-1"},"health":"down","lastError":"refused"},
             {"labels":{"instance":"etcd-bbbbbbbb","member":"etcd-bbbbbbbb-etcd-0"},"health":"unknown","lastError":""},
             {"labels":{"instance":"cetcd"},"health":"up"}]}}"#;
-        let found = targets(answer);
+        let found = targets(answer, member_by_job);
         let up = |id: &str| -> Vec<Option<bool>> {
             found[&InstanceId::parse(id).expect("well formed")].iter().map(|target| target.up).collect()
         };
         assert_eq!(found.len(), 2);
         assert_eq!((up("etcd-aaaaaaaa"), up("etcd-bbbbbbbb")), (vec![Some(true), Some(false)], vec![None]));
-        assert!(targets("<html>").is_empty());
+        assert!(targets("<html>", member_by_job).is_empty());
+    }
+
+    #[test]
+    fn discovered_pods_are_identified_by_their_pod_labels() {
+        let answer = r#"{"data":{"activeTargets":[
+            {"discoveredLabels":{"__meta_kubernetes_pod_label_cetcd_instance":"etcd-aaaaaaaa",
+                "__meta_kubernetes_pod_label_cetcd_ordinal":"4"},"labels":{"instance":"10.0.0.1:2381"},"health":"up"},
+            {"discoveredLabels":{"__meta_kubernetes_pod_label_cetcd_instance":"etcd-aaaaaaaa"},"health":"down"}]}}"#;
+        let found: Vec<Target> = targets(answer, member_by_pod).into_values().flatten().collect();
+        assert_eq!(found, [Target { member: "etcd-aaaaaaaa-etcd-4".to_owned(), up: Some(true), error: String::new() }]);
     }
 }

@@ -1,15 +1,15 @@
 //! Prometheus instances of this host, each with a Grafana where there is one, and the way to those that run elsewhere.
 
 use std::{
-    collections::BTreeMap,
+    collections::{BTreeMap, BTreeSet},
     io,
     net::{Ipv4Addr, SocketAddr, TcpListener},
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 
 use async_trait::async_trait;
-use cetcd_core::{PrometheusId, observed::Process};
+use cetcd_core::{InstanceId, PrometheusId, observed::Process};
 use cetcd_runtime::{CONFIG_DIR, OnChange, Placement, Workload, WorkloadId, WorkloadSpec, WorkloadView, Workloads};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Value, json};
@@ -51,8 +51,17 @@ pub struct External {
     pub url: String,
     /// The user that asks, and the password.
     pub user: Option<(String, SecretString)>,
-    /// Where its jobs are written, a file each, for its operator to include.
-    pub jobs_dir: PathBuf,
+    /// How it finds the members.
+    pub discovery: Discovery,
+}
+
+/// How an external Prometheus finds the members.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Discovery {
+    /// cetcd writes a job for each instance into this directory, which the Prometheus configuration includes.
+    JobsDir(PathBuf),
+    /// The Prometheus discovers the members' pods in the scrape pool of this name. cetcd only checks its targets.
+    ScrapePool(String),
 }
 
 /// A Grafana that is run beside every Prometheus.
@@ -83,12 +92,26 @@ pub struct Options {
 pub struct ProcessWatchers {
     options: Options,
     workloads: Arc<dyn Workloads>,
+    /// The instances of each Prometheus with a [`Discovery::ScrapePool`], for which there are no files.
+    attached: Mutex<BTreeMap<PrometheusId, BTreeSet<InstanceId>>>,
 }
 
 impl ProcessWatchers {
     /// `workloads` must run on this host, because ports are probed and configuration files are read back locally.
     pub fn new(options: Options, workloads: Arc<dyn Workloads>) -> Arc<Self> {
-        Arc::new(Self { options, workloads })
+        Arc::new(Self { options, workloads, attached: Mutex::default() })
+    }
+
+    fn attached(&self) -> MutexGuard<'_, BTreeMap<PrometheusId, BTreeSet<InstanceId>>> {
+        self.attached.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    async fn observe_pool(&self, id: &PrometheusId, client: Client, pool: String) -> Observation {
+        let jobs = self.attached().get(id).cloned().unwrap_or_default();
+        match blocking(move || client.ready().and_then(|()| client.pod_targets(&pool))).await {
+            Ok(targets) => Observation { problem: None, jobs, targets },
+            Err(error) => Observation { problem: Some(error.to_string()), jobs, ..Observation::default() },
+        }
     }
 
     async fn ensure_ours(&self, wanted: &Wanted, ours: &Ours) -> Result<bool> {
@@ -113,7 +136,10 @@ impl ProcessWatchers {
     }
 
     async fn ensure_elsewhere(&self, wanted: &Wanted, external: &External) -> Result<bool> {
-        let dir = external.jobs_dir.clone();
+        let Discovery::JobsDir(dir) = external.discovery.clone() else {
+            let instances: BTreeSet<_> = wanted.jobs.iter().map(|job| job.instance.clone()).collect();
+            return Ok(self.attached().insert(wanted.id.clone(), instances.clone()).unwrap_or_default() != instances);
+        };
         let service = self.options.service.borrow().clone();
         let files = config::files_elsewhere(wanted, &service, &dir);
         let failed = cetcd_runtime::Error::io(format!("write the files of {}", dir.display()));
@@ -151,7 +177,10 @@ impl Watchers for ProcessWatchers {
                 let url = format!("http://{}", ours.listen);
                 (Client::new(&url, Some((USER, &ours.password))), view.dir.join(CONFIG_DIR), why_down(&view))
             }
-            (None, Some(external)) => (client_of(external), external.jobs_dir.clone(), None),
+            (None, Some(external)) => match external.discovery.clone() {
+                Discovery::JobsDir(dir) => (client_of(external), dir, None),
+                Discovery::ScrapePool(pool) => return self.observe_pool(id, client_of(external), pool).await,
+            },
             (None, None) => {
                 return Observation {
                     problem: Some("it is not listed in the `prometheus.external` setting".to_owned()),

@@ -8,7 +8,8 @@
 //! Each instance is a scrape job of its own, with a certificate for its metrics alone. Which members it has a job asks the
 //! service itself, by HTTP service discovery: members come and go without the configuration being touched.
 //!
-//! One that runs elsewhere is given the same jobs as files, which its operator includes.
+//! One that runs elsewhere is given the same jobs as files, which its operator includes. On Kubernetes it can
+//! discover the members' pods by itself instead.
 
 pub mod assets;
 mod client;
@@ -30,7 +31,7 @@ use cetcd_runtime::Placement;
 use tokio::sync::watch;
 
 pub use error::{Error, Result};
-pub use host::{External, GrafanaProgram, Options, ProcessWatchers, Service, find_binary};
+pub use host::{Discovery, External, GrafanaProgram, Options, ProcessWatchers, Service, find_binary};
 pub use programs::Programs;
 pub use proxy::Proxy;
 

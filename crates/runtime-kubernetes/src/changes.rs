@@ -1,5 +1,6 @@
 //! From what the objects of an instance are and should be to the changes between. No I/O.
 
+mod pod_settings;
 #[cfg(test)]
 mod tests;
 
@@ -38,6 +39,10 @@ pub enum Verb {
     Label(&'static str, &'static str),
     /// The object gets the fields that this one sets.
     Patch(Object),
+    /// Like `Patch`, for a patch that removes keys.
+    Merge(Value),
+    /// Retries a `Resize` that was refused, while the member runs. The pod is never deleted.
+    RetryResize(ResourceRequirements, String),
     /// A pod gets these resources in place, and this annotation; it is deleted where Kubernetes cannot do that.
     Resize(ResourceRequirements, String),
     Delete,
@@ -59,7 +64,8 @@ impl fmt::Display for Change {
             Verb::Issue => "issue",
             Verb::Label(label, value) => &format!("label {label}={value}"),
             Verb::Patch(_) => "patch",
-            Verb::Resize(..) => "resize",
+            Verb::Merge(_) => "update",
+            Verb::Resize(..) | Verb::RetryResize(..) => "resize",
             Verb::Delete | Verb::ForceDelete => "delete",
         };
         write!(f, "{verb} {:?} {}", self.object.kind(), self.object.name())
@@ -115,13 +121,14 @@ impl Manifests<'_> {
         }
         let mut all = self.routing(heard);
         all.extend(self.keep(self.endpoint(Some(endpoint.ip()))));
-        all.extend(self.keep(self.network_policy(instance.spec.cluster.internet.is_some())));
+        all.extend(self.keep(self.network_policy(instance)));
         let voters = status.members.len().max(instance.spec.cluster.size.into());
         let budget = self.budget(MEMBER, quorum(voters));
         // The budget of a single member would block every drain.
         all.extend(if voters > 1 { self.keep(budget) } else { self.remove(&budget) });
-        let public = self.public(self.present.route().and_then(|route| route.public).as_ref());
+        let public = self.public(instance, self.present.route().and_then(|route| route.public).as_ref());
         if status.public.is_some() {
+            all.extend(self.found(&public).and_then(|found| release_node_ports(found, &public)));
             all.extend(self.keep(public));
         } else if instance.spec.cluster.internet.is_none() {
             all.extend(self.remove(&public));
@@ -148,6 +155,7 @@ impl Manifests<'_> {
         if self.on.endpoint == EndpointKind::Proxy {
             all.extend(self.of_proxies(layout, heard, now));
         }
+        all.extend(self.of_pod_settings(layout, heard, now));
         all
     }
 
@@ -197,7 +205,7 @@ impl Manifests<'_> {
     }
 
     fn of_recorded(&self, layout: Layout<'_>, record: &MemberRecord, heard: &Heard, now: Timestamp) -> Vec<Change> {
-        let (pod, claim) = (self.member(layout.instance, record), self.claim(layout.instance, record));
+        let (pod, claim) = (self.member(layout.instance, layout.status, record), self.claim(layout.instance, record));
         let seen = layout.members.iter().find(|member| member.ordinal == record.ordinal);
         let may_run = seen.is_some_and(|seen| seen.process == Process::Running || seen.serving().is_some());
         let mut all = Vec::from_iter(self.keep(self.member_service(record.ordinal, Some(record.client.ip()))));
@@ -216,7 +224,8 @@ impl Manifests<'_> {
             None => Some(Verb::Create.of(&pod)),
             Some(found) if has_ended(found) => Some(Verb::Delete.of(found)),
             // A member ends by the planner's decision alone.
-            Some(found) if found.is_terminating() || may_run => None,
+            Some(found) if found.is_terminating() => None,
+            Some(found) if may_run => retry_resize(found, &pod),
             Some(found) => updated(found, &pod, heard.answering.contains(pod.name())),
         });
         all
@@ -242,7 +251,7 @@ impl Manifests<'_> {
         // Those of an earlier release go one at a time, while its members are restarted.
         let mut may_end_one =
             layout.status.refreshing && heard.proxies.as_ref().is_some_and(|serving| serving.len() == PROXIES);
-        for pod in (0..PROXIES).map(|number| self.proxy(number)) {
+        for pod in (0..PROXIES).map(|number| self.proxy(layout.instance, number)) {
             all.extend(self.certify(&pod, now));
             all.extend(match self.found(&pod) {
                 None => Some(Verb::Create.of(&pod)),
@@ -259,6 +268,21 @@ impl Manifests<'_> {
         }
         all
     }
+}
+
+/// Kubernetes keeps a Service's node ports when their allocation is turned off.
+fn release_node_ports(found: &Object, wanted: &Object) -> Option<Change> {
+    let (has, wants) = (json!(found), json!(wanted));
+    let allocates = &wants["spec"]["allocateLoadBalancerNodePorts"];
+    let patch = json!({ "spec": { "allocateLoadBalancerNodePorts": false, "ports": wants["spec"]["ports"] } });
+    (*allocates == false && has["spec"]["ports"][0]["nodePort"].is_number()).then(|| Verb::Merge(patch).of(found))
+}
+
+/// A member restarts with its old resources if a quota or a limit range refuses the new ones.
+fn retry_resize(found: &Object, wanted: &Object) -> Option<Change> {
+    let resources = wanted.pod_spec()?.containers.first()?.resources.as_ref()?;
+    (resources.limits.is_some() && found.annotation(SIZE) != wanted.annotation(SIZE))
+        .then(|| Verb::RetryResize(resources.clone(), wanted.annotation(SIZE).to_owned()).of(found))
 }
 
 /// Only a bound claim can grow, and none can shrink.

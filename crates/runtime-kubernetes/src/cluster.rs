@@ -164,7 +164,7 @@ fn doing(verb: &str, object: &Object) -> String {
 async fn ask<T>(doing: String, request: impl Future<Output = kube::Result<T>>) -> Result<T, Error> {
     match tokio::time::timeout(TIMEOUT, request).await {
         Ok(Ok(answer)) => Ok(answer),
-        Ok(Err(kube::Error::Api(status))) => Err(failed(doing, status.message)),
+        Ok(Err(kube::Error::Api(status))) => Err(failed(doing, crate::admission::with_advice(status.message))),
         Ok(Err(error)) => Err(failed(doing, format!("the API server is unreachable: {error}"))),
         Err(_) => Err(failed(doing, format!("the API server did not respond within {} s", TIMEOUT.as_secs()))),
     }

@@ -82,7 +82,7 @@ impl Runtime {
         }
         self.observe_proxies(&present).await;
         let manifests = self.manifests(&present);
-        let public = manifests.public(route.and_then(|route| route.public).as_ref());
+        let public = manifests.public(&self.instance(), route.and_then(|route| route.public).as_ref());
         let public = present.get(Kind::Service, public.name()).and_then(|_| manifests.keep(public));
         for change in public.into_iter().chain(manifests.routing(&self.heard(&present))) {
             self.make(&change).await?;
@@ -105,7 +105,8 @@ impl Endpoints for Runtime {
     }
 
     async fn place_public(&self, _: &Internet, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
-        let service = self.shared.cluster.apply(&self.manifests(&self.present()?).public(None)).await?;
+        let service =
+            self.shared.cluster.apply(&self.manifests(&self.present()?).public(&self.instance(), None)).await?;
         let command = format!("kubectl -n {} describe service {}", service.namespace(), service.name());
         public_address(&service).ok_or_else(|| Error::NoPublicAddress {
             reason: format!("no load balancer has assigned an address yet; see `{command}`"),

@@ -7,11 +7,13 @@
 //! Pod, claim, Service, Secret …-3    member 3: an agent in the unmodified image of etcd
 //! Pod, Secret …-proxy-0 and -1       with `endpoint = "proxy"`
 //! Pod, Secret …-test, …-pull         for a restore test, and to see that an image runs
+//! Pod, Secret …-trial                to see that changed pod settings work
 //! ```
 //!
 //! Kubernetes runs agents, and agents run members: what a pod's status says is evidence for people, and decides nothing.
 //! `manifests` says what the objects should be and `changes` what follows from the difference; both are pure.
 
+mod admission;
 mod agents;
 mod cache;
 mod changes;
@@ -30,7 +32,12 @@ use std::{
     sync::Arc,
 };
 
-use cetcd_core::{Clock, EtcdVersion, Instance, InstanceId, epoch::Leadership, network::Networks};
+use cetcd_core::{
+    Clock, EtcdVersion, Instance, InstanceId,
+    epoch::Leadership,
+    network::Networks,
+    pods::{AccessMode, PodSettings, PodUser},
+};
 use cetcd_pki::Authority;
 use cetcd_runtime::{Error, Orchestrated, Orchestrator};
 use tokio::sync::broadcast;
@@ -57,6 +64,12 @@ pub struct Options {
     pub metrics_namespace: Option<String>,
     /// Only pods with the label `client.cetcd/{instance}=true` may connect to an instance that is not public.
     pub labelled_clients: bool,
+    /// The pod settings of all networks.
+    pub pod_settings: PodSettings,
+    /// The user of pods, unless their network names another.
+    pub pod_user: PodUser,
+    /// The access mode of new claims.
+    pub access_mode: AccessMode,
 }
 
 /// One cluster of Kubernetes. Clones are the same.
@@ -94,7 +107,7 @@ impl Orchestrator for Kubernetes {
             .kubernetes()
             .cloned()
             .filter(|on| self.0.options.namespaces.contains(&on.namespace))?;
-        let runtime = Arc::new(Runtime::new(Arc::clone(&self.0), instance.id.clone(), on));
+        let runtime = Arc::new(Runtime::new(Arc::clone(&self.0), instance, on));
         Some(Orchestrated {
             members: Arc::clone(&runtime) as _,
             endpoints: Arc::clone(&runtime) as _,

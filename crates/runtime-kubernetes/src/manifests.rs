@@ -1,6 +1,7 @@
 //! What the objects of an instance should be. No I/O.
 
 mod pods;
+mod profile;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -29,6 +30,10 @@ use k8s_openapi::{
     },
 };
 
+pub use self::{
+    pods::{TRIAL, TRIAL_FOR, amounts},
+    profile::{PROFILE, Profile, RELOCATE},
+};
 use crate::{
     Options,
     object::{DATA, INSTANCE, NO_DATA, ORDINAL, Object, Present, ROLE, SERVING, texts},
@@ -119,7 +124,7 @@ impl Manifests<'_> {
     }
 
     fn network(&self, instance: &Instance, record: &MemberRecord) -> Option<(&Vpc, &Subnet)> {
-        let vpc = self.options.networks.vpc(&instance.region, &instance.spec.cluster.vpc_id)?;
+        let vpc = self.vpc(instance)?;
         Some((vpc, vpc.subnet(&record.subnet_id)?))
     }
 
@@ -146,12 +151,12 @@ impl Manifests<'_> {
     }
 
     /// Without a route it selects no pod: no source ranges would mean every network.
-    pub fn public(&self, route: Option<&PublicRoute>) -> Object {
+    pub fn public(&self, instance: &Instance, route: Option<&PublicRoute>) -> Object {
         let route = route.filter(|route| !route.allowed.is_empty());
         let spec = ServiceSpec {
             type_: Some("LoadBalancer".to_owned()),
             // The ranges do not guard a node port.
-            allocate_load_balancer_node_ports: Some(false),
+            allocate_load_balancer_node_ports: Some(self.vpc(instance).is_some_and(|vpc| vpc.node_ports)),
             selector: Some(if route.is_some() { self.serving() } else { self.of_role("none") }),
             load_balancer_source_ranges: route.map(|route| route.allowed.iter().map(ToString::to_string).collect()),
             ..self.for_clients()
@@ -162,7 +167,7 @@ impl Manifests<'_> {
     pub fn member_service(&self, ordinal: u32, address: Option<IpAddr>) -> Object {
         let spec = ServiceSpec {
             selector: Some(self.of_member(ordinal)),
-            ports: Some(vec![port("client", CLIENT_PORT), port("peer", PEER_PORT)]),
+            ports: Some(vec![port("client", CLIENT_PORT), port("peer", PEER_PORT), port("metrics", METRICS_PORT)]),
             publish_not_ready_addresses: Some(true),
             ..Default::default()
         };
@@ -182,7 +187,8 @@ impl Manifests<'_> {
     }
 
     /// Includes Kubernetes' defaults, because its `spec` is compared whole: a rule without sources admits everyone.
-    pub fn network_policy(&self, is_public: bool) -> Object {
+    pub fn network_policy(&self, instance: &Instance) -> Object {
+        let is_public = instance.spec.cluster.internet.is_some();
         let namespace = |name: &String| NetworkPolicyPeer {
             namespace_selector: Some(matching(texts([("kubernetes.io/metadata.name", name)]))),
             ..Default::default()
@@ -204,11 +210,15 @@ impl Manifests<'_> {
             .map(|control| vec![control, pods(PROXY), labelled]);
         let mut ingress = vec![
             rule(PEER_PORT, Some(control.iter().cloned().chain([pods(MEMBER)]).collect())),
-            rule(AGENT_PORT, control.map(|control| vec![control])),
+            rule(AGENT_PORT, control.clone().map(|control| vec![control])),
             rule(CLIENT_PORT, clients),
         ];
         ingress
             .extend(self.options.metrics_namespace.iter().map(|name| rule(METRICS_PORT, Some(vec![namespace(name)]))));
+        // Without a namespace for metrics, an attached Prometheus runs beside the control plane.
+        if self.options.metrics_namespace.is_none() && cetcd_core::prometheus::wanted_by(instance).is_some() {
+            ingress.push(rule(METRICS_PORT, control.map(|control| vec![control])));
+        }
         let spec = NetworkPolicySpec {
             pod_selector: Some(matching(texts([(INSTANCE, self.id.as_str())]))),
             policy_types: Some(vec!["Ingress".to_owned()]),
@@ -231,14 +241,15 @@ impl Manifests<'_> {
             .network(instance, record)
             .and_then(|(vpc, subnet)| subnet.storage_class.as_ref().or(vpc.storage_class.as_ref()));
         let spec = PersistentVolumeClaimSpec {
-            access_modes: Some(vec!["ReadWriteOncePod".to_owned()]),
-            storage_class_name: class.cloned(),
+            access_modes: Some(vec![self.options.access_mode.as_str().to_owned()]),
+            storage_class_name: instance.spec.cluster.storage_class.as_ref().or(class).cloned(),
             ..storage(size)
         };
         let metadata = self.unowned(&name(self.id, record.ordinal), self.of_member(record.ordinal));
         let mut claim = Object::from(PersistentVolumeClaim { metadata, spec: Some(spec), status: None });
         claim.set_label(DATA, NO_DATA);
         claim.annotate(SIZE, &size.to_string());
+        claim.annotate(PROFILE, &self.profile(instance).annotation());
         claim
     }
 }

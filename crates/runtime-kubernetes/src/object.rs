@@ -243,7 +243,7 @@ impl Object {
     }
 
     /// Why a pod does not run, as a reason and a message.
-    fn pod_trouble(&self) -> Option<(&str, &str)> {
+    pub fn pod_trouble(&self) -> Option<(&str, &str)> {
         let status = self.pod_status()?;
         let containers = status.init_container_statuses.iter().chain(&status.container_statuses).flatten();
         let waiting = containers.filter_map(|container| container.state.as_ref()?.waiting.as_ref());

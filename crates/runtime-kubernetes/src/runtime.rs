@@ -9,7 +9,7 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_agent::Remote;
-use cetcd_core::{EtcdVersion, InstanceId, network::OnKubernetes, observed::Drift};
+use cetcd_core::{EtcdVersion, Instance, InstanceId, network::OnKubernetes, observed::Drift};
 use cetcd_runtime::{Error, Layout, Objects, Placement, Software};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Container;
@@ -18,6 +18,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Shared,
+    admission::Refusal,
     changes::{Change, Heard, Verb, container_patch},
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
@@ -33,6 +34,8 @@ pub struct Runtime {
     pub shared: Arc<Shared>,
     pub id: InstanceId,
     pub on: OnKubernetes,
+    /// The desired state as of the last observation, for the calls that get no [`Layout`].
+    instance: Mutex<Arc<Instance>>,
     memory: Mutex<Memory>,
 }
 
@@ -54,8 +57,13 @@ pub struct Memory {
 }
 
 impl Runtime {
-    pub fn new(shared: Arc<Shared>, id: InstanceId, on: OnKubernetes) -> Self {
-        Self { shared, id, on, memory: Mutex::default() }
+    pub fn new(shared: Arc<Shared>, instance: &Instance, on: OnKubernetes) -> Self {
+        let (id, instance) = (instance.id.clone(), Mutex::new(Arc::new(instance.clone())));
+        Self { shared, id, on, instance, memory: Mutex::default() }
+    }
+
+    pub fn instance(&self) -> Arc<Instance> {
+        Arc::clone(&lock(&self.instance))
     }
 
     pub fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -147,7 +155,7 @@ impl Runtime {
     pub async fn make(&self, change: &Change) -> Result<(), Error> {
         let (cluster, object) = (&self.shared.cluster, &change.object);
         match &change.verb {
-            Verb::Create => cluster.create(object).await.map(drop),
+            Verb::Create => self.create(object).await.map(drop),
             Verb::Apply => cluster.apply(object).await.map(drop),
             Verb::Issue => cluster.apply(&self.shared.agents.issue(object, self.shared.clock.now())?).await.map(drop),
             Verb::Label(label, value) => {
@@ -155,9 +163,15 @@ impl Runtime {
                 cluster.label(object, &[(label, value)]).await
             }
             Verb::Patch(fields) => cluster.patch(object, None, fields).await.map(drop),
-            Verb::Resize(resources, size) => {
+            Verb::Merge(patch) => cluster.patch(object, None, patch).await.map(drop),
+            Verb::Resize(resources, size) | Verb::RetryResize(resources, size) => {
                 let fields = container_patch(Container { resources: Some(resources.clone()), ..Default::default() });
                 if let Err(error) = cluster.patch(object, Some("resize"), fields).await {
+                    // A new pod would be refused too, and the member would stay down.
+                    let is_refused = Refusal::of(&error).is_some_and(Refusal::is_about_amounts);
+                    if is_refused || matches!(change.verb, Verb::RetryResize(..)) {
+                        return Err(error);
+                    }
                     tracing::info!(instance = %self.id, %error, "recreating the pod with its new resources");
                     return cluster.delete(object, false).await;
                 }
@@ -180,6 +194,15 @@ impl Runtime {
 }
 
 impl Memory {
+    /// A refusal of one of `changes` by a quota or a policy, and the member that cannot start because of it.
+    fn refusal(&self, changes: &[Change]) -> Option<(&Error, Option<u32>)> {
+        let refused = changes.iter().filter_map(|change| {
+            let error = self.tried.get(&change.to_string())?.1.as_ref().filter(|error| Refusal::of(error).is_some())?;
+            Some((error, change.object.ordinal().filter(|_| change.verb == Verb::Create)))
+        });
+        refused.min_by_key(|(_, member)| member.is_none())
+    }
+
     fn is_due(&self, change: &str) -> bool {
         self.tried.get(change).is_none_or(|(at, _)| at.elapsed() >= AGAIN)
     }
@@ -188,12 +211,23 @@ impl Memory {
 #[async_trait]
 impl Objects for Runtime {
     fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
-        let changes: Vec<String> = self.changes_for(layout).ok()?.iter().map(Change::to_string).collect();
+        if *self.instance() != *layout.instance {
+            *lock(&self.instance) = Arc::new(layout.instance.clone());
+        }
+        let (planned, present) = (self.changes_for(layout).ok()?, self.present().ok()?);
+        let changes: Vec<String> = planned.iter().map(Change::to_string).collect();
+        let (replacement, mut pods) =
+            self.manifests(&present).replacement(layout, &self.heard(&present)).unwrap_or_default();
         let mut memory = self.memory();
         memory.tried.retain(|change, _| changes.contains(change));
         let refusal = memory.tried.values().find_map(|(_, error)| error.as_ref());
-        let objects = refusal.map_or_else(|| changes.join(", "), Error::to_string);
-        (!changes.is_empty()).then(|| Drift { objects, is_due: changes.iter().any(|change| memory.is_due(change)) })
+        let objects =
+            if changes.is_empty() { replacement } else { refusal.map_or_else(|| changes.join(", "), Error::to_string) };
+        if let Some((error, member)) = memory.refusal(&planned) {
+            (pods.trouble, pods.refused_member) = (Some(error.to_string()), member);
+        }
+        let is_due = changes.iter().any(|change| memory.is_due(change));
+        (!objects.is_empty()).then_some(Drift { objects, is_due, pods })
     }
 
     fn draining(&self) -> Vec<u32> {

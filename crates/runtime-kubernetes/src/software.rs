@@ -13,7 +13,7 @@ use cetcd_runtime::{Error, Software};
 
 use crate::{
     Shared,
-    manifests::{MEMBER, name},
+    manifests::{MEMBER, PROFILE, name},
     object::{AGENT_IMAGE, IMAGE, Kind, Object},
     runtime::Runtime,
 };
@@ -47,18 +47,18 @@ impl Runtime {
     async fn job(&self, purpose: &str, version: &EtcdVersion, may_reuse: bool) -> Result<Object, Error> {
         let (present, image) = (self.present()?, self.image(version)?);
         let manifests = self.manifests(&present);
-        let pod = manifests.job(purpose, image);
+        let pod = manifests.job(&self.instance(), purpose, image);
         if let Some(issue) = manifests.certify(&pod, self.shared.clock.now()) {
             self.make(&issue).await?;
         }
         if let Some(found) = present.get(Kind::Pod, pod.name()) {
-            let is_same = [IMAGE, AGENT_IMAGE].iter().all(|image| found.annotation(image) == pod.annotation(image));
+            let is_same = [IMAGE, AGENT_IMAGE, PROFILE].iter().all(|key| found.annotation(key) == pod.annotation(key));
             if may_reuse && is_same && !found.is_terminating() && found.phase() != "Failed" {
                 return Ok(found.clone());
             }
             self.shared.cluster.delete(found, true).await?;
         }
-        self.shared.cluster.create(&pod).await
+        self.create(&pod).await
     }
 
     fn any_member(&self) -> Result<Arc<Remote>, Error> {

@@ -358,6 +358,7 @@ async fn world(
             window: settings.maintenance.window()?,
             quarantine_retention: settings.recovery.quarantine_retention(),
             replace_after: Some(settings.kubernetes.replace_after),
+            cluster_domain: settings.kubernetes.other_cluster_domain(),
             isolate_expired: settings.charging.on_expiry == OnExpiry::Isolate,
             low_disk: settings.monitor.low_disk(),
             advisories: advisories::load(&settings.etcd.dir()?).into(),

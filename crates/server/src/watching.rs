@@ -8,7 +8,7 @@ use std::{
 
 use anyhow::{Context, Result};
 use cetcd_host::files::private_dir;
-use cetcd_prometheus::{Options, ProcessWatchers, Programs, Service};
+use cetcd_prometheus::{Discovery, Options, ProcessWatchers, Programs, Service};
 use cetcd_runtime_process::{CommandLine, ProcessWorkloads, WorkloadOptions};
 use cetcd_service::PrometheusCatalogue;
 use tokio::sync::watch;
@@ -18,7 +18,9 @@ use crate::settings::Settings;
 /// What the API can offer.
 pub fn catalogue(settings: &Settings) -> Result<PrometheusCatalogue> {
     let external = settings.prometheus.elsewhere()?;
+    let pods_only = external.iter().filter(|(_, one)| matches!(one.discovery, Discovery::ScrapePool(_)));
     Ok(PrometheusCatalogue {
+        pods_only: pods_only.map(|(id, _)| id.clone()).collect(),
         can_run: settings.prometheus.program()?.is_some(),
         grafana: settings.grafana.program().is_some(),
         external: external.into_iter().map(|(id, external)| (id, cetcd_http::redact(&external.url))).collect(),

@@ -18,11 +18,34 @@ networks:
     storageClass: ""
     # `service` or `proxy`. `proxy` runs two proxy pods in front of each instance, so that no request fails during planned changes.
     endpoint: service
+    # Give public Services node ports, which some load balancers need. The allowed networks do not protect a node port:
+    # anyone who can reach a node can connect to it, and only the client certificate is then checked.
+    nodePorts: false
+    # A network can also set `members` and `instancePodSettings`, which add to or replace the values below.
     # A subnet can also set `storageClass`, and `nodeZone` to select nodes by the label topology.kubernetes.io/zone.
     subnets:
       - {id: subnet-abcd1234, zone: 1}
       - {id: subnet-abcd2345, zone: 2}
       - {id: subnet-abcd3456, zone: 3}
+# Settings for the pods of all instances: members, proxies and jobs. Labels, annotations and added tolerations are applied in
+# place. Any other change replaces the members one at a time.
+members:
+  tolerations: []
+  nodeSelector: {}
+  affinity: {}
+  priorityClassName: ""
+  # Secrets in the instances' namespace. Example: [{name: registry}]
+  imagePullSecrets: []
+  labels: {}
+  annotations: {}
+  # A numeric user ID, or `platform` to let OpenShift assign one. `auto` is `platform` on OpenShift and 65532 elsewhere.
+  podUser: 65532
+# Let each instance add its own pod settings. Its owner can then use any node and any priority class.
+instancePodSettings: false
+# The access mode of new members' PVCs. If empty, it is ReadWriteOncePod, or ReadWriteOnce before Kubernetes 1.32.
+accessMode: ""
+# The cluster's DNS domain, for the names in server certificates.
+clusterDomain: cluster.local
 # Create the networks' namespaces. Uninstalling the chart keeps them and the instances in them.
 createNamespaces: true
 # How long a member may be unreachable before it is replaced.
@@ -80,3 +103,9 @@ monitoring:
   enabled: false
   # The namespace of your Prometheus. Network policies allow it to scrape the members.
   namespace: monitoring
+  # The URL of that Prometheus, such as http://prometheus-operated.monitoring:9090. If set, an instance can name it in
+  # `MonitorSettings` by `prometheusId`, and cetcd checks that it scrapes every member.
+  prometheusUrl: ""
+  prometheusId: prom-abcd1234
+  # The Prometheus job that discovers the members' pods. If empty, it is the job of the chart's PodMonitor.
+  scrapePool: ""

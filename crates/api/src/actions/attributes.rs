@@ -132,6 +132,11 @@ action! {
             /// Automatic upgrades. `patch` upgrades the instance to the newest installed patch release of its minor
             /// version, during its maintenance window and after a restore test. `off` upgrades only on request.
             "AutoUpgrade" auto_upgrade: Option<AutoUpgrade> => example("patch");
+            /// On Kubernetes: settings for the instance's pods, as a JSON object of at most 16384 bytes. The keys are
+            /// `tolerations`, `nodeSelector`, `affinity`, `priorityClassName`, `imagePullSecrets`, `labels` and
+            /// `annotations`, in Kubernetes' form and with at most 32 entries each. Replaces the current settings. An
+            /// empty string clears them. The VPC must allow them with the setting `instance_pod_settings`.
+            "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
         }
         response: ModifyEtcdSettingsResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","DiskSize":50}"#,
@@ -191,6 +196,10 @@ action! {
             "MaintenanceWindow" maintenance_window: String => example("02:00-05:00");
             /// Automatic upgrades: `off` or `patch`.
             "AutoUpgrade" auto_upgrade: AutoUpgrade => example("off");
+            /// The instance's own pod settings as a JSON object. Null if it has none.
+            "PodSettings" pod_settings: Option<String> => example("{}");
+            /// The instance's own storage class. Null if it has none.
+            "StorageClass" storage_class: Option<String> => example("ssd");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
         example_response: r#"{"Response":{"Applied":true,"DiskSize":20,"QuotaBytes":8589934592,"CustomDomains":"","CustomIPs":"","MaxRequestBytes":1572864,"MaxTxnOps":128,"SnapshotCount":10000,"HeartbeatInterval":100,"ElectionTimeout":1000,"LeaseCheckpoints":true,"SecuritySettings":{"Https":true,"ClientCertAuth":true},"Size":3,"SubnetIds":["subnet-abcd1234"],"ServiceSubnetId":"subnet-abcd1234","MaintenanceWindow":"","AutoUpgrade":"off","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,

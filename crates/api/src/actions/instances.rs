@@ -50,6 +50,12 @@ action! {
             /// parameter is a cetcd extension.
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => items(0, 32), length(1, 64),
                 example("[\"10.0.0.0/8\"]");
+            /// On Kubernetes: settings for the instance's pods, in the form that ModifyEtcdSettings takes. This parameter
+            /// is a cetcd extension.
+            "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
+            /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. It cannot be changed
+            /// later. If omitted or empty, the class of the subnet or VPC is used. This parameter is a cetcd extension.
+            "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.

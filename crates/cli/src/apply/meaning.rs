@@ -3,6 +3,7 @@
 use std::{collections::BTreeSet, net::IpAddr};
 
 use cetcd_api::{Record, actions::DescribeEtcdConfigurationResponse, structures::EtcdAutoCompactionSettings};
+use cetcd_core::pods::PodSettings;
 use serde_json::Value;
 
 use crate::output::items;
@@ -16,9 +17,15 @@ pub fn is_same(field: &str, a: &Value, b: &Value) -> bool {
     a == b
         || (field == names.custom_domains.name && same_by(a, b, |list| set(list, |name| Some(name.to_lowercase()))))
         || (field == names.custom_ips.name && same_by(a, b, |list| set(list, |ip| ip.parse::<IpAddr>().ok())))
+        || (field == names.pod_settings.name && same_by(a, b, |text| PodSettings::parse(or_empty(text)).ok()))
+        || (field == names.storage_class.name && or_empty(a) == or_empty(b))
         || (field == names.subnet_ids.name && same_by(a, b, subnets))
         || (field == names.maintenance_window.name && same_by(a, b, window))
         || (field == names.auto_compaction_settings.name && same_by(a, b, compaction))
+}
+
+fn or_empty(text: &Value) -> &str {
+    text.as_str().unwrap_or_default()
 }
 
 /// The items of a comma-separated list, without their order and repetitions.

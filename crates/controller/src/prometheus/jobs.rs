@@ -41,7 +41,8 @@ async fn job(
     proxy: Option<&MetricsProxy>,
 ) -> Result<Option<Job>> {
     let id = instance.id.clone();
-    if !instance.spec.cluster.security.https {
+    // The metrics port of a pod has no TLS.
+    if !instance.spec.cluster.security.https || instance.spec.hosting.kubernetes().is_some() {
         return Ok(Some(Job { instance: id, tls: None }));
     }
     let (authority, ca, common_name) = if is_read_by_proxy(instance, status) {

@@ -15,6 +15,7 @@ use crate::{
     network::OnKubernetes,
     operation::{Operation, Pause},
     owner::Owner,
+    pods::PodSettings,
     task::TaskKind,
     tuning::Tuning,
     window::OwnWindow,
@@ -106,6 +107,12 @@ pub struct ClusterSpec {
     /// The last requested operation.
     #[serde(default)]
     pub operation: Option<Operation>,
+    /// On Kubernetes: additions to the pod settings of the instance's network.
+    #[serde(default, skip_serializing_if = "PodSettings::is_empty")]
+    pub pod_settings: PodSettings,
+    /// On Kubernetes: the storage class of the members' claims, if it is not that of their subnet or network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_class: Option<String>,
 }
 
 /// Requests and their counters. The status refers to them by number or ID, so they never go back.
@@ -194,6 +201,8 @@ impl ClusterSpec {
             auth: Auth::default(),
             internet: None,
             operation: None,
+            pod_settings: PodSettings::default(),
+            storage_class: None,
         }
     }
 }

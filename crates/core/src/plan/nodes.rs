@@ -30,6 +30,13 @@ pub(super) fn replace_unreachable(inputs: &Inputs<'_>) -> Option<Plan> {
     Some(Action::RetireMember { ordinal: record.ordinal }.because(inputs.why_down(&[record.ordinal])))
 }
 
+/// Retires a member whose pod settings cannot be changed in place. It serves until its successor has joined.
+pub(super) fn replace_outdated(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.replaceable?;
+    let is_replacing = inputs.status.members.iter().any(|record| record.retired);
+    (!is_replacing).then(|| Action::RetireMember { ordinal }.because(Fact::PodSettingsChanged { ordinal }))
+}
+
 /// Transfers leadership away from a member that is about to be evicted.
 pub(super) fn vacate(inputs: &Inputs<'_>) -> Option<Plan> {
     let stays = |ordinal: u32| !inputs.observed.draining.contains(&ordinal);

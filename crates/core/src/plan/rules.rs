@@ -438,6 +438,13 @@ pub const RULES: &[Rule] = &[
         space::unresolved,
     ),
     rule(
+        "replace-outdated-pod",
+        Hosted,
+        "Replacing a member whose pod settings cannot be changed in place.",
+        "替换 Pod 设置无法原地修改的成员。",
+        nodes::replace_outdated,
+    ),
+    rule(
         "await-objects",
         Hosted,
         "Waiting to retry a change that Kubernetes rejected.",

@@ -143,6 +143,10 @@ facts! {
     ObjectsDiffer { objects: String }
         "some Kubernetes objects differ from the desired state: {objects}" / "部分 Kubernetes 对象与期望状态不符：{objects}",
     MemberUnobserved { ordinal: u32, doubt: Doubt } "member {ordinal}: {doubt}" / "成员 {ordinal}：{doubt}",
+    PodRefused { ordinal: u32 }
+        "member {ordinal} cannot start until Kubernetes admits its pod and its claim" / "在 Kubernetes 接受成员 {ordinal} 的 Pod 和 PVC 之前，该成员无法启动",
+    PodSettingsChanged { ordinal: u32 }
+        "the pod settings of member {ordinal} have changed" / "成员 {ordinal} 的 Pod 设置已变更",
     NodeIsDrained { ordinal: u32 }
         "the node of member {ordinal} is cordoned, or its pod is being evicted" / "成员 {ordinal} 所在节点已被封锁，或其 Pod 正被驱逐",
 

@@ -5,11 +5,13 @@ use cetcd_core::{
     instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
     network::OnKubernetes,
     observed::ObservedMember,
+    pods::PodSettings,
 };
 
 use super::*;
 use crate::{
     Options,
+    manifests::RELOCATE,
     object::{MEMBER_DATA, Present},
 };
 
@@ -23,6 +25,7 @@ struct World {
     members: Vec<ObservedMember>,
     present: Present,
     now: Timestamp,
+    pod_settings: PodSettings,
 }
 
 impl World {
@@ -53,7 +56,8 @@ impl World {
             (0..3).map(|n| ObservedMember { process: Process::Running, ..ObservedMember::absent(n) }).collect();
         let instance =
             Instance { id, account: String::new(), region: String::new(), created_at: now, generation: 1, spec };
-        let mut world = Self { instance, status, members, present: Present::default(), now };
+        let mut world =
+            Self { instance, status, members, present: Present::default(), now, pod_settings: PodSettings::default() };
         for _ in ["the anchor", "the rest"] {
             for Change { mut object, .. } in world.changes() {
                 let validity = Validity { from: now, until: Timestamp::constant(100, 0) };
@@ -66,8 +70,11 @@ impl World {
     }
 
     fn changes(&self) -> Vec<Change> {
-        let options =
-            Options { images: [(OLD, "old".to_owned()), (NEW, "new".to_owned())].into(), ..Options::default() };
+        let options = Options {
+            images: [(OLD, "old".to_owned()), (NEW, "new".to_owned())].into(),
+            pod_settings: self.pod_settings.clone(),
+            ..Options::default()
+        };
         let on = OnKubernetes { namespace: "etcd".to_owned(), endpoint: EndpointKind::Service };
         let layout = Layout { instance: &self.instance, status: &self.status, members: &self.members };
         Manifests { options: &options, id: &self.instance.id, on: &on, present: &self.present }.changes(
@@ -148,6 +155,63 @@ fn certificates_of_agents_are_renewed_at_half_their_life_and_where_the_clock_wen
     for (second, renewed) in [(49, 0), (50, 3), (-1, 3)] {
         assert_eq!(World { now: Timestamp::constant(second, 0), ..World::new() }.said().len(), renewed, "at {second}");
     }
+}
+
+fn selecting(pool: &str) -> PodSettings {
+    PodSettings::parse(&json!({ "nodeSelector": { "pool": pool } }).to_string()).unwrap()
+}
+
+impl World {
+    /// Like [`World::new`], but the cluster has formed and its claims hold data.
+    fn formed() -> Self {
+        let mut world = Self::new();
+        world.status.cluster_id = Some(1);
+        for ordinal in 0..3 {
+            let name = name(&world.instance.id, ordinal);
+            world.edit(Kind::PersistentVolumeClaim, &name, |claim| {
+                claim["metadata"]["labels"][DATA] = json!(MEMBER_DATA)
+            });
+        }
+        world
+    }
+
+    fn node_selector_of_new_pod(&self, name: &str) -> Value {
+        let is_new_pod = |change: &Change| change.verb == Verb::Create && change.object.name() == name;
+        json!(self.changes().into_iter().find(is_new_pod).unwrap().object)["spec"]["nodeSelector"].clone()
+    }
+}
+
+#[test]
+fn new_placement_is_tried_before_any_member_is_touched() {
+    let mut world = World::formed();
+    world.pod_settings = selecting("new");
+    assert_eq!(world.said(), ["issue Secret trial", "create Pod trial"]);
+    assert_eq!(world.node_selector_of_new_pod("etcd-abcd1234-trial"), json!({ "pool": "new" }));
+    world.status.members[0].retired = true;
+    assert_eq!(world.said(), [""; 0]);
+}
+
+#[test]
+fn evicted_pod_keeps_its_placement_until_it_is_unschedulable() {
+    let mut world = World::formed();
+    world.pod_settings = selecting("new");
+    let condition = json!({ "type": "PodScheduled", "status": "False", "lastTransitionTime": "1969-12-31T23:00:00Z" });
+    world.edit(Kind::Pod, FIRST, |pod| pod["status"] = json!({ "conditions": [condition] }));
+    assert_eq!(world.changes()[0].verb, Verb::Merge(json!({ "metadata": { "annotations": { RELOCATE: "true" } } })));
+    world.present.0.remove(&(Kind::Pod, FIRST.to_owned()));
+    assert_eq!(world.node_selector_of_new_pod(FIRST), Value::Null);
+    world.edit(Kind::PersistentVolumeClaim, FIRST, |claim| claim["metadata"]["annotations"][RELOCATE] = json!("true"));
+    assert_eq!(world.node_selector_of_new_pod(FIRST), json!({ "pool": "new" }));
+}
+
+#[test]
+fn init_container_has_limits_if_the_member_has() {
+    let mut world = World::new();
+    world.status.members[0].run.resources = Some(cetcd_core::instance::Resources { cpu: 1, memory_gib: 2 });
+    assert!(matches!(world.changes()[0].verb, Verb::RetryResize(..)));
+    world.present.0.remove(&(Kind::Pod, FIRST.to_owned()));
+    let pod = json!(world.changes()[0].object);
+    assert_eq!(pod["spec"]["initContainers"][0]["resources"]["limits"], json!({ "cpu": "500m", "memory": "128Mi" }));
 }
 
 #[test]

@@ -1,30 +1,37 @@
 //! The pods of members, proxies and jobs.
 
-use cetcd_core::{Instance, instance::Resources, member::METRICS_PORT, status::MemberRecord};
+use std::collections::BTreeMap;
+
+use cetcd_core::{Instance, Status, instance::Resources, member::METRICS_PORT, status::MemberRecord};
 use k8s_openapi::{
     api::core::v1::{
         Capabilities, Container, ContainerPort, EmptyDirVolumeSource, HTTPGetAction, PersistentVolumeClaimVolumeSource,
         Pod, PodSecurityContext, PodSpec, Probe, ResourceRequirements, SeccompProfile, SecretVolumeSource,
         SecurityContext, TCPSocketAction, TopologySpreadConstraint, Volume, VolumeMount,
     },
-    apimachinery::pkg::api::resource::Quantity,
+    apimachinery::pkg::{api::resource::Quantity, apis::meta::v1::LabelSelectorRequirement},
 };
 use serde_json::json;
 
-use super::{AGENT_PORT, CLIENT_PORT, JOB, MEMBER, Manifests, PROXY, SIZE, matching, name, number};
+use super::{AGENT_PORT, CLIENT_PORT, JOB, MEMBER, Manifests, PROXY, Profile, SIZE, matching, name, number};
 use crate::object::{AGENT_IMAGE, IMAGE, Kind, ORDINAL, Object, texts};
 
-/// The user `nonroot` of distroless images.
-const USER: i64 = 65532;
 const ZONE: &str = "topology.kubernetes.io/zone";
+
+/// The suffix of the name of the pod that tries changed pod settings.
+pub const TRIAL: &str = "trial";
+/// Annotation of that pod: the ordinal of the member that is to be replaced.
+pub const TRIAL_FOR: &str = "cetcd/trial-for";
+
+/// A container's requests or limits.
+pub fn amounts(cpu: &str, memory: &str) -> BTreeMap<String, Quantity> {
+    [("cpu", cpu), ("memory", memory)].map(|(name, amount)| (name.to_owned(), Quantity(amount.to_owned()))).into()
+}
 
 /// Without limits a member still requests something, so that it is not the first to be evicted.
 fn resources(limits: Option<Resources>) -> ResourceRequirements {
-    let amounts = |cpu: String, memory: String| {
-        Some([("cpu".to_owned(), Quantity(cpu)), ("memory".to_owned(), Quantity(memory))].into())
-    };
-    let limits = limits.and_then(|limits| amounts(limits.cpu.to_string(), format!("{}Gi", limits.memory_gib)));
-    let requests = limits.clone().or_else(|| amounts("50m".to_owned(), "128Mi".to_owned()));
+    let limits = limits.map(|limits| amounts(&limits.cpu.to_string(), &format!("{}Gi", limits.memory_gib)));
+    let requests = Some(limits.clone().unwrap_or_else(|| amounts("50m", "128Mi")));
     ResourceRequirements { requests, limits, claims: None }
 }
 
@@ -53,6 +60,8 @@ fn container(name: &str, image: &str, command: &[&str], mounts: Vec<VolumeMount>
         name: name.to_owned(),
         image: Some(image.to_owned()),
         command: Some(command.iter().map(ToString::to_string).collect()),
+        // The working directory of our image is open only to the image's own user.
+        working_dir: Some("/".to_owned()),
         resources: Some(resources(None)),
         security_context: Some(SecurityContext {
             allow_privilege_escalation: Some(false),
@@ -77,9 +86,23 @@ fn agent(role: &str, image: &str) -> Container {
     }
 }
 
+/// Leaves retired members out of the topology spread, so that a successor can take the node of the member it replaces.
+fn ignore_retired(spec: &mut PodSpec, status: &Status) {
+    let retired = status.members.iter().filter(|record| record.retired);
+    let ordinals: Vec<String> = retired.map(|record| record.ordinal.to_string()).collect();
+    if ordinals.is_empty() {
+        return;
+    }
+    let others =
+        LabelSelectorRequirement { key: ORDINAL.to_owned(), operator: "NotIn".to_owned(), values: Some(ordinals) };
+    for constraint in spec.topology_spread_constraints.iter_mut().flatten() {
+        constraint.label_selector.get_or_insert_default().match_expressions = Some(vec![others.clone()]);
+    }
+}
+
 impl Manifests<'_> {
     /// Its image is empty if the settings name none for its version.
-    pub fn member(&self, instance: &Instance, record: &MemberRecord) -> Object {
+    pub fn member(&self, instance: &Instance, status: &Status, record: &MemberRecord) -> Object {
         let name = name(self.id, record.ordinal);
         let image = self.options.images.get(&record.run.version).map_or("", String::as_str);
         let port = |name: &str, port: u16| ContainerPort {
@@ -103,32 +126,54 @@ impl Manifests<'_> {
         };
         let claim = Some(PersistentVolumeClaimVolumeSource { claim_name: name.clone(), read_only: None });
         let data = Volume { name: "data".to_owned(), persistent_volume_claim: claim, ..Default::default() };
-        let zone = self.network(instance, record).and_then(|(_, subnet)| subnet.node_zone.as_ref());
-        let spec =
-            PodSpec { node_selector: zone.map(|zone| texts([(ZONE, zone)])), ..self.pod_spec(&name, container, data) };
-        let mut pod = self.pod(&name, MEMBER, image, spec);
+        let mut spec = PodSpec { node_selector: self.zone(instance, record), ..self.pod_spec(&name, container, data) };
+        ignore_retired(&mut spec, status);
+        let mut pod = self.pod(&name, MEMBER, image, spec, &self.profile_for_claim(instance, &name));
         pod.set_label(ORDINAL, &record.ordinal.to_string());
         pod.annotate(SIZE, &json!(record.run.resources).to_string());
         pod
     }
 
-    pub fn proxy(&self, number: usize) -> Object {
+    /// A pod like the one that would replace the member, but without a claim. No etcd is started in it.
+    pub fn trial(&self, instance: &Instance, record: &MemberRecord) -> Object {
+        let name = name(self.id, TRIAL);
+        let image = self.options.images.get(&record.run.version).map_or("", String::as_str);
+        let container = Container { resources: Some(resources(record.run.resources)), ..agent(JOB, image) };
+        let spec = PodSpec {
+            node_selector: self.zone(instance, record),
+            ..self.pod_spec(&name, container, empty_dir("data"))
+        };
+        let mut pod = self.pod(&name, JOB, image, spec, &self.profile(instance));
+        pod.annotate(TRIAL_FOR, &record.ordinal.to_string());
+        pod.annotate(SIZE, &json!(record.run.resources).to_string());
+        pod
+    }
+
+    pub fn proxy(&self, instance: &Instance, number: usize) -> Object {
         let (name, image) = (name(self.id, format_args!("proxy-{number}")), &self.options.agent_image);
         let container = Container { readiness_probe: Some(tcp_probe(CLIENT_PORT, 2)), ..agent(PROXY, image) };
-        self.pod(&name, PROXY, image, self.pod_spec(&name, container, empty_dir("data")))
+        let spec = self.pod_spec(&name, container, empty_dir("data"));
+        self.pod(&name, PROXY, image, spec, &self.auxiliary_profile(instance))
     }
 
     /// It exits by itself if the control plane that created it is gone.
-    pub fn job(&self, purpose: &str, image: &str) -> Object {
+    pub fn job(&self, instance: &Instance, purpose: &str, image: &str) -> Object {
         let name = name(self.id, purpose);
         let spec = self.pod_spec(&name, agent(JOB, image), empty_dir("data"));
-        self.pod(&name, JOB, image, PodSpec { active_deadline_seconds: Some(3600), ..spec })
+        let spec = PodSpec { active_deadline_seconds: Some(3600), ..spec };
+        self.pod(&name, JOB, image, spec, &self.auxiliary_profile(instance))
     }
 
-    fn pod(&self, name: &str, role: &str, image: &str, spec: PodSpec) -> Object {
+    /// The node selector for the zone of the member's subnet.
+    fn zone(&self, instance: &Instance, record: &MemberRecord) -> Option<BTreeMap<String, String>> {
+        let (_, subnet) = self.network(instance, record)?;
+        Some(texts([(ZONE, subnet.node_zone.as_ref()?)]))
+    }
+
+    fn pod(&self, name: &str, role: &str, image: &str, spec: PodSpec, profile: &Profile) -> Object {
         let mut metadata = self.owned(name, self.of_role(role));
         metadata.annotations = Some(texts([(IMAGE, image), (AGENT_IMAGE, &self.options.agent_image)]));
-        Pod { metadata, spec: Some(spec), status: None }.into()
+        profile.apply_to(Pod { metadata, spec: Some(spec), status: None }).into()
     }
 
     /// `agent` is named after the pod's role.
@@ -146,7 +191,13 @@ impl Manifests<'_> {
         let is_bound =
             self.present.get(Kind::PersistentVolumeClaim, name).is_some_and(|claim| claim.phase() == "Bound");
         let by_node = spread("kubernetes.io/hostname", if is_bound { "ScheduleAnyway" } else { "DoNotSchedule" });
-        let install = ["/usr/bin/cetcd", "pod", "install", "/agent/cetcd"];
+        let command = ["/usr/bin/cetcd", "pod", "install", "/agent/cetcd"];
+        let mut install = container("install", &self.options.agent_image, &command, vec![mount("agent", false)]);
+        // A quota on limits requires them of every container. These are below those of any member.
+        if agent.resources.as_ref().is_some_and(|resources| resources.limits.is_some()) {
+            let limits = Some(amounts("500m", "128Mi"));
+            install.resources = Some(ResourceRequirements { requests: limits.clone(), limits, claims: None });
+        }
         let secret =
             SecretVolumeSource { secret_name: Some(name.to_owned()), default_mode: Some(0o440), ..Default::default() };
         let certificates = Volume { name: "certificates".to_owned(), secret: Some(secret), ..Default::default() };
@@ -157,20 +208,12 @@ impl Manifests<'_> {
             termination_grace_period_seconds: Some(20),
             security_context: Some(PodSecurityContext {
                 run_as_non_root: Some(true),
-                run_as_user: Some(USER),
-                run_as_group: Some(USER),
-                fs_group: Some(USER),
                 fs_group_change_policy: Some("OnRootMismatch".to_owned()),
                 seccomp_profile: Some(SeccompProfile { type_: "RuntimeDefault".to_owned(), localhost_profile: None }),
                 ..Default::default()
             }),
             topology_spread_constraints: Some(vec![by_node, spread(ZONE, "ScheduleAnyway")]),
-            init_containers: Some(vec![container(
-                "install",
-                &self.options.agent_image,
-                &install,
-                vec![mount("agent", false)],
-            )]),
+            init_containers: Some(vec![install]),
             containers: vec![agent],
             volumes: Some(vec![empty_dir("agent"), certificates, data]),
             ..Default::default()

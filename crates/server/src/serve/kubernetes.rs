@@ -31,6 +31,9 @@ pub(super) async fn open(base: &Base, world: World, stop: &CancellationToken) ->
         control_namespace: settings.control_namespace,
         metrics_namespace: settings.metrics_namespace,
         labelled_clients: settings.labelled_clients,
+        pod_settings: settings.pod_settings,
+        pod_user: settings.pod_user,
+        access_mode: settings.access_mode,
     };
     if options.namespaces.is_empty() {
         return Ok((world, None));

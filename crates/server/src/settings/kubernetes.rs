@@ -5,7 +5,8 @@ use std::{collections::BTreeMap, path::PathBuf};
 use anyhow::{Result, bail, ensure};
 use cetcd_core::{
     EtcdVersion,
-    network::{EndpointKind, Networks, RuntimeKind},
+    network::{DEFAULT_CLUSTER_DOMAIN, EndpointKind, Networks, RuntimeKind},
+    pods::{AccessMode, PodSettings, PodUser, is_object_name},
 };
 use jiff::SignedDuration;
 use serde::{Deserialize, Deserializer, de::Error};
@@ -28,6 +29,15 @@ pub struct Kubernetes {
     pub control_namespace: Option<String>,
     /// The namespace that may read the metrics of members.
     pub metrics_namespace: Option<String>,
+    /// The cluster's DNS domain, for the names in server certificates.
+    pub cluster_domain: String,
+    /// The pod settings of all networks.
+    #[serde(deserialize_with = "PodSettings::from_setting")]
+    pub pod_settings: PodSettings,
+    /// The user of pods, unless their network names another.
+    pub pod_user: PodUser,
+    /// The access mode of new claims.
+    pub access_mode: AccessMode,
     /// Only pods with an instance's label may connect to it.
     pub labelled_clients: bool,
     /// Whether resources of the kind `EtcdInstance` are followed.
@@ -43,6 +53,10 @@ impl Default for Kubernetes {
             replace_after: SignedDuration::from_mins(5),
             control_namespace: None,
             metrics_namespace: None,
+            cluster_domain: DEFAULT_CLUSTER_DOMAIN.to_owned(),
+            pod_settings: PodSettings::default(),
+            pod_user: PodUser::default(),
+            access_mode: AccessMode::default(),
             labelled_clients: false,
             custom_resources: false,
         }
@@ -58,6 +72,11 @@ fn duration<'de, D: Deserializer<'de>>(deserializer: D) -> Result<SignedDuration
 }
 
 impl Kubernetes {
+    /// The cluster's DNS domain, unless it is the default one.
+    pub fn other_cluster_domain(&self) -> Option<String> {
+        Some(self.cluster_domain.clone()).filter(|domain| domain != DEFAULT_CLUSTER_DOMAIN)
+    }
+
     pub(super) fn check(&self, networks: &Networks) -> Result<()> {
         for vpc in &networks.0 {
             let has_pods = vpc.runtime == RuntimeKind::Kubernetes;
@@ -68,7 +87,25 @@ impl Kubernetes {
                  and `endpoint` are valid only with that runtime",
                 vpc.id
             );
+            let sets_pods = !vpc.pod_settings.is_empty() || vpc.pod_user.is_some() || vpc.instance_pod_settings;
+            ensure!(
+                has_pods || !(sets_pods || vpc.node_ports),
+                "`networks`, {}: `pod_settings`, `pod_user`, `instance_pod_settings` and `node_ports` need \
+                 `runtime = \"kubernetes\"`",
+                vpc.id
+            );
         }
+        // With an instance ID and a namespace before it, the name must still fit into a certificate.
+        let domain = &self.cluster_domain;
+        let is_word = |label: &str| label.contains(|character: char| !character.is_ascii_digit());
+        ensure!(
+            is_object_name(domain)
+                && domain.len() <= 128
+                && domain.split('.').all(|label| label.len() <= 63)
+                && domain.rsplit('.').next().is_some_and(is_word),
+            "`kubernetes.cluster_domain` must be a lowercase domain name of at most 128 characters, such as \
+             cluster.local (got {domain:?})"
+        );
         if let Some(old) = self.images.keys().find(|version| !version.has_learners()) {
             bail!("`kubernetes.images` lists {old}, but members on Kubernetes need etcd 3.4 or later");
         }

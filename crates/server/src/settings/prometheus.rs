@@ -4,7 +4,7 @@ use std::{collections::BTreeMap, path::PathBuf};
 
 use anyhow::{Result, bail};
 use cetcd_core::PrometheusId;
-use cetcd_prometheus::{External, GrafanaProgram, find_binary};
+use cetcd_prometheus::{Discovery, External, GrafanaProgram, find_binary};
 use secrecy::SecretString;
 use serde::Deserialize;
 
@@ -38,7 +38,9 @@ pub struct Elsewhere {
     pub password: Option<SecretString>,
     /// A folder of its own, where its jobs are written: its configuration includes `FOLDER/*.yml` by
     /// `scrape_config_files`.
-    pub jobs_dir: PathBuf,
+    pub jobs_dir: Option<PathBuf>,
+    /// Instead of `jobs_dir`: the scrape pool in which it discovers the members' pods by itself.
+    pub scrape_pool: Option<String>,
 }
 
 /// The Grafana that is run beside every Prometheus.
@@ -88,12 +90,18 @@ impl Prometheus {
             if !["http://", "https://"].iter().any(|scheme| one.url.starts_with(scheme)) {
                 bail!("`prometheus.external`: the url of {} must start with http:// or https://", one.id);
             }
-            let jobs_dir = std::path::absolute(&one.jobs_dir)?;
+            let discovery = match (&one.jobs_dir, &one.scrape_pool) {
+                (Some(dir), None) => Discovery::JobsDir(std::path::absolute(dir)?),
+                (None, Some(pool)) if !pool.is_empty() => Discovery::ScrapePool(pool.clone()),
+                _ => bail!("`prometheus.external`: {} needs either `jobs_dir` or `scrape_pool`", one.id),
+            };
             let url = one.url.trim_end_matches('/').to_owned();
-            if all.values().any(|other: &External| other.jobs_dir == jobs_dir) {
+            if let Discovery::JobsDir(jobs_dir) = &discovery
+                && all.values().any(|other: &External| other.discovery == discovery)
+            {
                 bail!("`prometheus.external`: two entries have the same `jobs_dir`, {}", jobs_dir.display());
             }
-            if all.insert(one.id.clone(), External { url, user, jobs_dir }).is_some() {
+            if all.insert(one.id.clone(), External { url, user, discovery }).is_some() {
                 bail!("`prometheus.external`: {} is listed twice", one.id);
             }
         }
@@ -154,6 +162,7 @@ mod tests {
         for wrong in [
             one("url = \"127.0.0.1:9090\""),
             one(&format!("{url}\nuser = \"u\"")),
+            one(&format!("{url}\nscrape_pool = \"members\"")),
             format!("{}{}", one(url), one(url)),
             one(url).replace("prom-abcd1234", "prom"),
             "scrape_interval_seconds = 0".to_owned(),

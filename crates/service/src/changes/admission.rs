@@ -31,6 +31,8 @@ pub(crate) enum Intent {
         /// Whether authentication is known to be on already, so that `EnableAuth` only confirms it.
         auth_is_on: bool,
     },
+    /// It carries pod settings, which may correct those that the open task is waiting for.
+    PodSettings,
     /// It replaces a failing task of this kind, which ends with this reason.
     Corrects(TaskKind, Fact),
     /// A disaster recovery.
@@ -61,6 +63,16 @@ pub(crate) struct Gate {
     open: Option<Record<Task>>,
     is_withdrawn: bool,
     txn: Txn,
+}
+
+/// Whether the request changes only the pod settings, and `task` creates the instance or changes them too. A creation
+/// cannot be cancelled, so it would otherwise wait forever for pods that cannot be scheduled.
+fn corrects_pod_settings(task: &Task, current: &Spec, wanted: &Spec) -> bool {
+    let mut expected = current.clone();
+    expected.cluster.pod_settings.clone_from(&wanted.cluster.pod_settings);
+    let sets_them = task.generation == 1
+        || task.before.as_ref().is_some_and(|before| before.cluster.pod_settings != current.cluster.pod_settings);
+    sets_them && !current.requests.deleting && expected.is_same_but_for_meta(wanted)
 }
 
 impl Service {
@@ -130,7 +142,12 @@ impl Service {
                 let joins = only_supplies_password(&instance.spec, wanted, auth_is_on || is_awaited);
                 return if joins { Ok((Admission::Joins, txn)) } else { Err(busy(&task)) };
             }
-            Intent::Change | Intent::Password { .. } | Intent::Corrects(..) => return Err(busy(&task)),
+            Intent::PodSettings if corrects_pod_settings(&task, &instance.spec, wanted) => {
+                return Ok((Admission::Joins, txn));
+            }
+            Intent::Change | Intent::PodSettings | Intent::Password { .. } | Intent::Corrects(..) => {
+                return Err(busy(&task));
+            }
         };
         // A state that could not be reached is nothing to go back to.
         let before = task.before.take().filter(|_| !is_rescue).unwrap_or_else(|| Box::new(instance.spec));

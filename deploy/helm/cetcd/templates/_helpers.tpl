@@ -49,14 +49,16 @@ replace_after = {{ .Values.replaceAfter | quote }}
 control_namespace = {{ .Release.Namespace | quote }}
 labelled_clients = {{ .Values.labelledClients }}
 custom_resources = {{ .Values.customResources }}
-{{- if .Values.monitoring.enabled }}
+{{- if or .Values.monitoring.enabled .Values.monitoring.prometheusUrl }}
 metrics_namespace = {{ .Values.monitoring.namespace | quote }}
 {{- end }}
+{{- include "cetcd.allMemberSettings" . }}
 
 [kubernetes.images]
 {{- range concat .Values.etcd.versions (keys .Values.etcd.images) | uniq | sortAlpha }}
 {{ quote . }} = {{ include "cetcd.etcdImage" (list $ .) | quote }}
 {{- end }}
+{{- include "cetcd.prometheusSettings" . }}
 {{- range .Values.networks }}
 
 [[networks]]
@@ -67,6 +69,7 @@ endpoint = {{ .endpoint | default "service" | quote }}
 {{- with .storageClass }}
 storage_class = {{ quote . }}
 {{- end }}
+{{- include "cetcd.networkMemberSettings" (list $ .) }}
 subnets = [
 {{- range .subnets }}
   { id = {{ quote .id }}, zone = {{ int .zone }}{{ with .nodeZone }}, node_zone = {{ quote . }}{{ end }}{{ with .storageClass }}, storage_class = {{ quote . }}{{ end }} },

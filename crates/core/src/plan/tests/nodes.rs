@@ -6,7 +6,7 @@ use super::healing::{NOW, well};
 use crate::{
     Instance, Status,
     action::Action,
-    observed::{Drift, Health, Observed, ObservedMember, Process},
+    observed::{Drift, Health, Observed, ObservedMember, PodDrift, Process},
     plan::Step,
     policies::Policies,
     presence::{Doubt, Presence},
@@ -96,11 +96,21 @@ fn nothing_moves_where_all_nodes_are_cordoned() {
 #[test]
 fn an_object_that_is_refused_is_waited_for_and_keeps_no_member_down() {
     let mut world = well(3);
-    let drift = |is_due| Some(Drift { objects: "Pod a".to_owned(), is_due });
+    let drift = |is_due| Some(Drift { objects: "Pod a".to_owned(), is_due, pods: PodDrift::default() });
     world.2.drift = drift(true);
     assert_eq!(action(&world), Some(Action::ApplyObjects));
     world.2.drift = drift(false);
     assert_eq!(super::healing::decided(&world), Step::Wait { until: None });
+    (world.2.members[0].process, world.2.members[0].health) = (Process::Absent, Health::NotAsked);
+    assert_eq!(action(&world), Some(Action::RestartMembers { ordinals: vec![0] }));
+}
+
+#[test]
+fn outdated_pod_is_replaced_only_while_all_members_serve() {
+    let mut world = well(3);
+    let pods = PodDrift { replaceable: Some(1), ..PodDrift::default() };
+    world.2.drift = Some(Drift { objects: String::new(), is_due: false, pods });
+    assert_eq!(action(&world), Some(Action::RetireMember { ordinal: 1 }));
     (world.2.members[0].process, world.2.members[0].health) = (Process::Absent, Health::NotAsked);
     assert_eq!(action(&world), Some(Action::RestartMembers { ordinals: vec![0] }));
 }

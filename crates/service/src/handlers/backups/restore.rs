@@ -180,7 +180,9 @@ impl Service {
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
         let like = spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
         let like = like.unwrap_or_default();
-        let watch = if self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
+        let in_pods = self.networks.vpc(region, &spec.cluster.vpc_id).is_some_and(|vpc| vpc.on_kubernetes().is_some());
+        let can_scrape = in_pods || self.pods_only_prometheus(&spec).is_none();
+        let watch = if can_scrape && self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
         let wanted = Wanted { spec, backup_password: None, watch };
         self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot).await
     }
@@ -208,6 +210,12 @@ impl Service {
         };
         let mut base = like.cloned().unwrap_or_else(|| Spec::new(version.clone()));
         Settings::try_from(target)?.apply(&mut base)?;
+        // Storage classes and nodes belong to a network.
+        let is_same_network = base.cluster.vpc_id == vpc_id;
+        base.cluster.storage_class.take_if(|_| !is_same_network);
+        if !is_same_network || !self.allows_pod_settings(&there.region, &vpc_id) {
+            base.cluster.pod_settings = cetcd_core::pods::PodSettings::default();
+        }
         // A database that is full is a little larger than its quota, and no storage is large enough for it.
         if base.quota_bytes() < contents.bytes.min(LARGEST_QUOTA) {
             return Err(too_small(base.cluster.disk_size_gb, contents.bytes));

@@ -13,7 +13,7 @@ use cetcd_core::{
 use cetcd_store::{Compare, Op, Store, Txn, records, retry};
 use zeroize::Zeroizing;
 
-use super::{internet, parameters};
+use super::{internet, parameters, pods};
 use crate::{
     Context, Handler, Service,
     changes::{
@@ -75,6 +75,8 @@ impl Wanted {
                     None => DEFAULT_DISK_SIZE_GB,
                     Some(size) => u32::try_from(size).map_err(|_| Error::wrong_value(size, "DiskSize"))?,
                 },
+                pod_settings: pods::settings(request.pod_settings.as_deref().unwrap_or_default())?,
+                storage_class: pods::storage_class(request.storage_class)?,
                 ..ClusterSpec::new(version)
             },
             requests: Requests::default(),
@@ -156,6 +158,7 @@ impl Service {
             },
         };
         self.require_runtime(None, &instance.spec)?;
+        self.require_pod_parameters(None, &instance)?;
         if let Some(internet) = &instance.spec.cluster.internet {
             self.require_public_address(&instance, internet)?;
         }

@@ -1,7 +1,7 @@
 //! What is offered depends on what runs an instance.
 
 use cetcd_api::{Code, Error};
-use cetcd_core::{EtcdVersion, instance::Spec, network::RuntimeKind};
+use cetcd_core::{EtcdVersion, PrometheusId, instance::Spec, network::RuntimeKind};
 
 use super::parameters;
 use crate::Service;
@@ -25,13 +25,22 @@ impl Service {
             let offered = if in_pods { self.images.clone() } else { self.versions.available() };
             parameters::version(&wanted.cluster.version.to_string(), &offered)?;
         }
-        if in_pods && wanted.cluster.monitor.as_ref().is_some_and(|monitor| monitor.prometheus.is_some()) {
+        let is_attached = before.is_none_or(|before| before.cluster.monitor != wanted.cluster.monitor);
+        if let Some(id) = self.pods_only_prometheus(wanted).filter(|_| is_attached && !in_pods) {
             return Err(Error::new(
                 Code::UnsupportedOperation,
-                "`MonitorSettings` is not supported on Kubernetes, where the cluster's own Prometheus scrapes the members. Remove it, and set `monitoring.enabled` in the Helm chart.",
-                "Kubernetes 上不支持 `MonitorSettings`，成员由该集群自己的 Prometheus 采集。请去掉该参数，并在 Helm chart 中设置 `monitoring.enabled`。",
+                format!(
+                    "The Prometheus instance `{id}` scrapes only members on Kubernetes. Choose another one from DescribeEtcdPrometheus."
+                ),
+                format!("Prometheus 实例 `{id}` 只采集 Kubernetes 上的成员。请从 DescribeEtcdPrometheus 中另选一个。"),
             ));
         }
         Ok(())
+    }
+
+    /// The Prometheus that `spec` names, if it can scrape only members on Kubernetes.
+    pub(crate) fn pods_only_prometheus(&self, spec: &Spec) -> Option<&PrometheusId> {
+        let id = PrometheusId::parse(spec.cluster.monitor.as_ref()?.prometheus.as_deref()?)?;
+        self.prometheus.pods_only.get(&id)
     }
 }

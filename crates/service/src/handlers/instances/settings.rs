@@ -19,8 +19,12 @@ use cetcd_core::{
     window::OwnWindow,
 };
 
-use super::parameters;
-use crate::{Context, Handler, Service, handlers::lookup::being_deleted};
+use super::{parameters, pods};
+use crate::{
+    Context, Handler, Service,
+    changes::{admission::Intent, converge::ChangeOptions},
+    handlers::lookup::being_deleted,
+};
 
 impl Handler<ModifyEtcdSettings> for Service {
     /// What is left out stays as it is. A request takes effect whole or changes nothing.
@@ -31,9 +35,14 @@ impl Handler<ModifyEtcdSettings> for Service {
     ) -> Result<ModifyEtcdSettingsResponse, Error> {
         let settings = Settings::try_from(&request)?;
         let window = request.maintenance_window.as_deref().map(window).transpose()?;
+        let pod_settings = request.pod_settings.as_deref().map(pods::settings).transpose()?;
         let change = |instance: &mut Instance| {
             let before = instance.spec.clone();
             settings.apply(&mut instance.spec)?;
+            if let Some(pod_settings) = &pod_settings {
+                instance.spec.cluster.pod_settings.clone_from(pod_settings);
+                self.require_pod_parameters(Some(&before), instance)?;
+            }
             if let Some(window) = &window {
                 instance.spec.meta.window.clone_from(window);
             }
@@ -48,7 +57,13 @@ impl Handler<ModifyEtcdSettings> for Service {
                 Ok(())
             }
         };
-        self.converge(context, &request.instance_id, TaskKind::ModifyConfiguration, change).await?;
+        let (id, kind) = (&request.instance_id, TaskKind::ModifyConfiguration);
+        let options = || {
+            let intent = if pod_settings.is_some() { Intent::PodSettings } else { Intent::Change };
+            ChangeOptions { intent, ..ChangeOptions::default() }
+        };
+        self.retry(id, || async { Ok(self.try_converge(context, id, kind, &change, options()).await?.then_some(())) })
+            .await?;
         Ok(ModifyEtcdSettingsResponse {})
     }
 }
@@ -93,6 +108,8 @@ impl Handler<DescribeEtcdConfiguration> for Service {
             service_subnet_id: spec.cluster.service_subnet_id.clone(),
             maintenance_window: spec.meta.window.as_ref().map_or("", OwnWindow::as_str).to_owned(),
             auto_upgrade: if spec.meta.auto_patch { AutoUpgrade::Patch } else { AutoUpgrade::Off },
+            pod_settings: (!spec.cluster.pod_settings.is_empty()).then(|| spec.cluster.pod_settings.to_json()),
+            storage_class: spec.cluster.storage_class.clone(),
             auto_compaction_settings: compaction,
             security_settings: Some(EtcdSecuritySettings {
                 https: Some(run.security.https),

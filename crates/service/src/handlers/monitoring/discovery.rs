@@ -71,7 +71,11 @@ impl StoredTargets {
             if proxy.is_some() {
                 labels["__metrics_path__"] = json!(format!("/{}/{}/metrics", instance.id, member.ordinal));
             }
-            json!({ "targets": [proxy.unwrap_or(member.client).to_string()], "labels": labels })
+            let mut direct = member.client;
+            if instance.spec.hosting.kubernetes().is_some() {
+                direct.set_port(cetcd_core::member::METRICS_PORT);
+            }
+            json!({ "targets": [proxy.unwrap_or(direct).to_string()], "labels": labels })
         };
         Some(status.members.iter().map(group).collect())
     }

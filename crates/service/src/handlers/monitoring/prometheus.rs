@@ -44,6 +44,8 @@ pub struct PrometheusCatalogue {
     pub grafana: bool,
     /// Those that run elsewhere, by ID, with the URL of each. Callers see it, so it contains no credentials.
     pub external: BTreeMap<PrometheusId, String>,
+    /// The external ones that discover member pods themselves, and cannot scrape other members.
+    pub pods_only: std::collections::BTreeSet<PrometheusId>,
 }
 
 impl Handler<DescribeEtcdPrometheus> for Service {

@@ -1,7 +1,12 @@
 //! Which Prometheus an instance is to be watched by: what a request says of it, and whether that can be.
 
 use cetcd_api::{Code, Effect, Error, structures::EtcdMonitorSettings};
-use cetcd_core::{PrometheusId, instance::MonitorSettings, network::Vpc, prometheus::Prometheus};
+use cetcd_core::{
+    PrometheusId,
+    instance::MonitorSettings,
+    network::{RuntimeKind, Vpc},
+    prometheus::Prometheus,
+};
 use cetcd_store::{
     Compare, Op, Txn,
     records::{self, PrometheusSecrets, Record},
@@ -137,6 +142,13 @@ impl Service {
     }
 
     fn make(&self, context: &Context, wanted: &NewPrometheus) -> Result<(PrometheusId, ExtraWrites), Error> {
+        if !self.prometheus.can_run && !self.networks.uses(RuntimeKind::Process) {
+            return Err(Error::new(
+                Code::UnsupportedOperation,
+                "Cannot create a Prometheus instance (`PrometheusCreationParam`) on Kubernetes. Use the cluster's own Prometheus with `ExistedPrometheusInstanceId`. The Helm chart registers it if `monitoring.prometheusUrl` is set.",
+                "不能在 Kubernetes 上创建 Prometheus 实例（`PrometheusCreationParam`）。请通过 `ExistedPrometheusInstanceId` 使用集群自己的 Prometheus。设置 `monitoring.prometheusUrl` 后，Helm chart 会登记该实例。",
+            ));
+        }
         if !self.prometheus.can_run {
             return Err(Error::new(
                 Code::UnsupportedOperation,

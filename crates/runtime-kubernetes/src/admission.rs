@@ -1,0 +1,153 @@
+//! Refusals by quotas, limit ranges and admission policies, and other resources that a refused pod may pass with.
+
+use cetcd_runtime::Error;
+use k8s_openapi::api::core::v1::ResourceRequirements;
+
+use crate::{
+    manifests::{MEMBER, TRIAL, amounts, name},
+    object::{Object, ROLE},
+    runtime::Runtime,
+};
+
+/// Why the API server refused an object. Its responses have no code for this, only a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Refusal {
+    QuotaExceeded,
+    QuotaNeedsResources,
+    LimitRange,
+    PodSecurity,
+    PriorityClass,
+    Policy,
+}
+
+const MARKERS: [(&str, Refusal); 14] = [
+    ("exceeded quota", Refusal::QuotaExceeded),
+    ("insufficient quota", Refusal::QuotaExceeded),
+    ("failed quota", Refusal::QuotaNeedsResources),
+    ("usage per Container", Refusal::LimitRange),
+    ("usage per Pod", Refusal::LimitRange),
+    ("usage per PersistentVolumeClaim", Refusal::LimitRange),
+    ("limit to request ratio", Refusal::LimitRange),
+    // A default limit is below our request.
+    ("must be less than or equal to cpu limit", Refusal::LimitRange),
+    ("must be less than or equal to memory limit", Refusal::LimitRange),
+    ("violates PodSecurity", Refusal::PodSecurity),
+    ("security context constraint", Refusal::PodSecurity),
+    ("no PriorityClass with name", Refusal::PriorityClass),
+    ("denied the request", Refusal::Policy),
+    ("denied request", Refusal::Policy),
+];
+
+impl Refusal {
+    fn in_message(message: &str) -> Option<Self> {
+        MARKERS.iter().find(|(marker, _)| message.contains(marker)).map(|(_, refusal)| *refusal)
+    }
+
+    pub fn of(error: &Error) -> Option<Self> {
+        let Error::Orchestrator { reason, .. } = error else { return None };
+        Self::in_message(reason)
+    }
+
+    /// Whether the object asks for more or less than the namespace allows.
+    pub fn is_about_amounts(self) -> bool {
+        matches!(self, Self::QuotaExceeded | Self::LimitRange)
+    }
+
+    fn is_about_resources(self) -> bool {
+        self.is_about_amounts() || self == Self::QuotaNeedsResources
+    }
+
+    fn advice(self) -> &'static str {
+        match self {
+            Self::QuotaExceeded => "Raise the namespace's ResourceQuota",
+            Self::QuotaNeedsResources => "Add a LimitRange with defaults for these resources to the namespace",
+            Self::LimitRange => "Change the namespace's LimitRange, or give the instance resources that it allows",
+            Self::PodSecurity => "Change the namespace's policy or the pod user (on OpenShift, set it to `platform`)",
+            Self::PriorityClass => "Create the PriorityClass, or change `priorityClassName` in the pod settings",
+            Self::Policy => "Change the admission policy, or add what it requires to the pod settings",
+        }
+    }
+}
+
+/// Appends the next step to the API server's message, if it is a known refusal.
+pub fn with_advice(message: String) -> String {
+    match Refusal::in_message(&message) {
+        Some(refusal) => format!("{}. {}, and cetcd will retry", message.trim_end_matches('.'), refusal.advice()),
+        None => message,
+    }
+}
+
+/// The same pod with other resources, in the order in which they are tried. All containers get the same resources, which
+/// costs nothing: the init container does not run at the same time as the main one.
+fn alternatives(pod: &Object, (cpu, memory): (&str, &str)) -> Vec<Object> {
+    let Object::Pod(pod) = pod else { return Vec::new() };
+    let own = pod.spec.as_ref().and_then(|spec| spec.containers.first()?.resources.clone()).unwrap_or_default();
+    let limits = Some(amounts(cpu, memory));
+    let choices = if own.limits.is_some() {
+        vec![own]
+    } else {
+        vec![
+            // The defaults of a LimitRange apply.
+            ResourceRequirements::default(),
+            ResourceRequirements { limits: limits.clone(), ..own },
+            ResourceRequirements { requests: limits.clone(), limits, claims: None },
+        ]
+    };
+    let with = |resources: ResourceRequirements| {
+        let mut pod = pod.clone();
+        let spec = pod.spec.get_or_insert_default();
+        for container in spec.init_containers.iter_mut().flatten().chain(&mut spec.containers) {
+            container.resources = Some(resources.clone());
+        }
+        Object::Pod(pod)
+    };
+    choices.into_iter().map(with).collect()
+}
+
+impl Runtime {
+    /// Creates an object. A pod that a quota or a limit range refuses is tried again with other resources.
+    pub async fn create(&self, object: &Object) -> Result<Object, Error> {
+        let refusal = |outcome: &Result<Object, Error>| outcome.as_ref().err().and_then(Refusal::of);
+        let mut outcome = self.shared.cluster.create(object).await;
+        // A pod that does not fit the quota must not get in by dropping its requests.
+        if refusal(&outcome) == Some(Refusal::QuotaExceeded) {
+            return outcome;
+        }
+        let of_members = self.instance().spec.cluster.resources.map_or(1, |resources| resources.memory_gib);
+        let memory = format!("{of_members}Gi");
+        // A restore test opens a database as large as a member's, and a trial stands in for a member.
+        let is_like_member =
+            object.label(ROLE) == MEMBER || ["test", TRIAL].iter().any(|job| object.name() == name(&self.id, job));
+        for alternative in alternatives(object, if is_like_member { ("1", &memory) } else { ("500m", "256Mi") }) {
+            if !refusal(&outcome).is_some_and(Refusal::is_about_resources) {
+                break;
+            }
+            let next = self.shared.cluster.create(&alternative).await;
+            // An exceeded quota is the most useful report: that pod is admitted once the quota is raised.
+            if refusal(&outcome) != Some(Refusal::QuotaExceeded) || next.is_ok() {
+                outcome = next;
+            }
+        }
+        outcome
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn known_refusals_get_advice_and_stay_recognizable() {
+        for (message, refusal) in [
+            ("pods \"a\" is forbidden: exceeded quota: q, requested: pods=1", Refusal::QuotaExceeded),
+            ("pods \"a\" is forbidden: failed quota: q: must specify limits.cpu for: a", Refusal::QuotaNeedsResources),
+            ("minimum cpu usage per Container is 100m, but request is 50m", Refusal::LimitRange),
+            ("admission webhook \"a\" denied the request: no team label.", Refusal::Policy),
+        ] {
+            let advised = with_advice(message.to_owned());
+            assert!(advised.contains(refusal.advice()), "{advised}");
+            assert_eq!(Refusal::of(&crate::failed("create a pod", advised)), Some(refusal));
+        }
+        assert_eq!(with_advice("already exists".to_owned()), "already exists");
+    }
+}

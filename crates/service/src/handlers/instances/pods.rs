@@ -1,0 +1,67 @@
+//! Parameters that apply only to instances on Kubernetes.
+
+use cetcd_api::{Code, Error};
+use cetcd_core::{
+    Instance,
+    instance::Spec,
+    pods::{PodSettings, is_object_name},
+};
+
+use crate::Service;
+
+pub(super) fn settings(text: &str) -> Result<PodSettings, Error> {
+    PodSettings::parse(text).map_err(|error| {
+        Error::new(
+            Code::InvalidParameterParam,
+            format!("`PodSettings` is invalid: {}.", error.english),
+            format!("`PodSettings` 无效：{}。", error.chinese),
+        )
+    })
+}
+
+pub(super) fn storage_class(name: Option<String>) -> Result<Option<String>, Error> {
+    match name.filter(|name| !name.is_empty()) {
+        Some(name) if !is_object_name(&name) => Err(Error::new(
+            Code::InvalidParameterParam,
+            format!("`StorageClass` must consist of lowercase letters, digits, `-` and `.` (got `{name}`)."),
+            format!("`StorageClass` 只能由小写字母、数字、`-` 和 `.` 组成（实际为 `{name}`）。"),
+        )),
+        name => Ok(name),
+    }
+}
+
+impl Service {
+    /// Whether instances in this VPC may have pod settings of their own.
+    pub(crate) fn allows_pod_settings(&self, region: &str, vpc_id: &str) -> bool {
+        self.networks.vpc(region, vpc_id).is_some_and(|vpc| vpc.instance_pod_settings)
+    }
+
+    /// Refuses new pod settings or a storage class that the instance cannot have. `before` is `None` for a new instance.
+    pub(super) fn require_pod_parameters(&self, before: Option<&Spec>, instance: &Instance) -> Result<(), Error> {
+        let (cluster, vpc) = (&instance.spec.cluster, &instance.spec.cluster.vpc_id);
+        let sets_pods = !cluster.pod_settings.is_empty()
+            && before.is_none_or(|before| before.cluster.pod_settings != cluster.pod_settings);
+        if instance.spec.hosting.kubernetes().is_none() && (sets_pods || cluster.storage_class.is_some()) {
+            let name = if sets_pods { "PodSettings" } else { "StorageClass" };
+            return Err(Error::new(
+                Code::InvalidParameterParam,
+                format!(
+                    "`{name}` applies only to instances on Kubernetes, and the VPC `{vpc}` does not use it. Remove the parameter."
+                ),
+                format!("`{name}` 仅适用于 Kubernetes 上的实例，而 VPC `{vpc}` 未使用 Kubernetes。请去掉该参数。"),
+            ));
+        }
+        if sets_pods && !self.allows_pod_settings(&instance.region, vpc) {
+            return Err(Error::new(
+                Code::OperationDenied,
+                format!(
+                    "The VPC `{vpc}` does not allow instances to have their own `PodSettings`. Ask the server's operator to turn on `instance_pod_settings` for it (`instancePodSettings` in the Helm chart)."
+                ),
+                format!(
+                    "VPC `{vpc}` 不允许实例自行指定 `PodSettings`。请联系服务运维人员为其开启 `instance_pod_settings`（Helm chart 中为 `instancePodSettings`）。"
+                ),
+            ));
+        }
+        Ok(())
+    }
+}
