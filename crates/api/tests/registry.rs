@@ -64,9 +64,11 @@ fn fields_match(place: &str, spec: &Value, fields: &[FieldInfo]) {
 }
 
 /// Optional parameters that cetcd adds to published actions.
-const EXTENSION_PARAMETERS: [(&str, &str); 3] = [
+const EXTENSION_PARAMETERS: [(&str, &str); 5] = [
     ("CreateEtcdInstance", "AllowedNetworks"),
     ("CreateEtcdInstance", "ClientCa"),
+    ("CreateEtcdInstance", "PodSettings"),
+    ("CreateEtcdInstance", "StorageClass"),
     ("DescribeEtcdCredentials", "Temporary"),
 ];
 

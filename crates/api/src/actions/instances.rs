@@ -54,6 +54,12 @@ action! {
             /// Your own CA, to issue the client and server certificates. By default, cetcd generates one. Needs `Https`
             /// and permission for DescribeEtcdCredentials on all instances. This parameter is a cetcd extension.
             "ClientCa" client_ca: Option<EtcdCaInput>;
+            /// On Kubernetes: settings for the instance's pods, in the form that ModifyEtcdSettings takes. This parameter
+            /// is a cetcd extension.
+            "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
+            /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. It cannot be changed
+            /// later. If omitted or empty, the class of the subnet or VPC is used. This parameter is a cetcd extension.
+            "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.
