@@ -137,8 +137,10 @@ pub(crate) async fn observe(
     let objects = world.objects.as_ref();
     Ok(Observed {
         drift: objects.and_then(|objects| objects.drift(Layout { instance, status, members: &members })),
+        objects: objects
+            .map(|objects| objects.observe(Layout { instance, status, members: &members }))
+            .unwrap_or_default(),
         draining: objects.map(|objects| objects.draining()).unwrap_or_default(),
-        terminating_claims: objects.map(|objects| objects.terminating_claims()).unwrap_or_default(),
         credentials: complete && !status.members.is_empty(),
         issued: certificates.as_ref().map_or_else(Issued::default, |c| c.read.issued(instance, status)),
         installed: unobserved.is_some() || world.software.has(status.version(&instance.spec)).await?,

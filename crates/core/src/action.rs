@@ -4,7 +4,8 @@
 use std::net::SocketAddr;
 
 use crate::{
-    EtcdVersion, certificates::Handover, hibernation::Stage, internet::PublicRoute, reason::Reason, recovery::Survivor,
+    EtcdVersion, certificates::Handover, hibernation::Stage, internet::PublicRoute, objects::NewAddress,
+    reason::Reason, recovery::Survivor,
 };
 
 /// One thing to do.
@@ -125,6 +126,13 @@ pub enum Action {
     },
     /// Create, change and delete an orchestrator's objects, so that they are what the recorded members need.
     ApplyObjects,
+    /// Request a snapshot at once, because Kubernetes is about to destroy volumes.
+    RequestEmergencyBackup,
+    /// Record the addresses of Services that could not get their former ones back.
+    RecordAddresses {
+        /// The new addresses.
+        addresses: Vec<NewAddress>,
+    },
     /// Take a snapshot that the upgrade to the wanted version could be undone with.
     TakeUpgradeSnapshot,
     /// Compact to the current revision, since a member ran out of space.
@@ -321,6 +329,8 @@ impl Action {
             Self::RetireMember { .. } => "retire_member",
             Self::AbandonMember { .. } => "abandon_member",
             Self::ApplyObjects => "apply_objects",
+            Self::RequestEmergencyBackup => "request_emergency_backup",
+            Self::RecordAddresses { .. } => "record_addresses",
             Self::TakeUpgradeSnapshot => "take_upgrade_snapshot",
             Self::Compact => "compact",
             Self::Defragment { .. } => "defragment",

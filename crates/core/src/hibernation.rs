@@ -145,8 +145,10 @@ pub fn excuse(conditions: &mut Vec<Condition>, status: &Status, now: Timestamp) 
 pub fn applies(kind: ConditionKind) -> bool {
     use ConditionKind as Kind;
     let of_data = [Kind::HibernatedDataPresent, Kind::DataReadable, Kind::QuarantineSettled];
+    let of_objects = [Kind::NamespaceKept, Kind::ClaimsKept];
     let of_backups = [Kind::BackupsPresent, Kind::BackupsRemoved, Kind::BackupsProved];
-    let of_certificates = [Kind::CertificatesFresh, Kind::ClientCertificatesValid, Kind::ApiCertificateValid];
+    let of_certificates =
+        [Kind::CertificatesFresh, Kind::ClientCertificatesValid, Kind::ApiCertificateValid, Kind::ClientCaValid];
     let others = [Kind::Reconciled, Kind::Managed, Kind::LeaseRuns];
-    [of_data, of_backups, of_certificates, others].as_flattened().contains(&kind)
+    [&of_data[..], &of_objects, &of_backups, &of_certificates, &others].iter().any(|kinds| kinds.contains(&kind))
 }

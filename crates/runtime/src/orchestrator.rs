@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cetcd_core::{
     Instance, InstanceId, Status,
+    objects::ObservedObjects,
     observed::{Drift, ObservedMember},
 };
 use tokio::sync::broadcast;
@@ -49,11 +50,11 @@ pub trait Objects: Send + Sync + 'static {
     /// What is otherwise than `layout` needs it. Does no I/O.
     fn drift(&self, layout: Layout<'_>) -> Option<Drift>;
 
+    /// Reports deleted claims, changed addresses and the size of volumes. Does no I/O.
+    fn observe(&self, layout: Layout<'_>) -> ObservedObjects;
+
     /// The members that are about to be evicted. Does no I/O.
     fn draining(&self) -> Vec<u32>;
-
-    /// The members whose volume claim is being deleted. Does no I/O.
-    fn terminating_claims(&self) -> Vec<u32>;
 
     /// Makes the changes that are due. It ends no member that runs, and deletes no volume that may hold data.
     async fn apply(&self, layout: Layout<'_>) -> Result<(), Error>;

@@ -7,7 +7,7 @@ use crate::{backup::Snapshot, hibernation::Stage};
 pub(super) fn prepare(inputs: &Inputs<'_>) -> Option<Plan> {
     let Inputs { instance, status, observed, .. } = *inputs;
     let request = instance.spec.cluster.hibernate?;
-    if let Some(&ordinal) = observed.terminating_claims.first() {
+    if let Some(&ordinal) = observed.objects.deleted_claims.first() {
         return Some(Plan::wait(None, Fact::ClaimBlocksHibernation { ordinal }));
     }
     if !request.skip_backup {
@@ -27,7 +27,7 @@ pub(super) fn hold(inputs: &Inputs<'_>) -> Option<Plan> {
     let stage = status.hibernation_stage()?;
     let is_requested = instance.spec.cluster.hibernate.is_some();
     // Only its pod keeps a terminating claim. The member has to run, so that its data can be moved.
-    let at_risk = observed.terminating_claims.first().filter(|_| stage != Stage::Asleep);
+    let at_risk = observed.objects.deleted_claims.first().filter(|_| stage != Stage::Asleep);
     if !status.is_dormant() {
         // A cancelled wake. No client could write while the endpoint was closed, so the final backup is still current.
         let goes_back =

@@ -239,3 +239,4 @@ fn hibernation_removes_pods_unless_their_claim_is_terminating() {
     world.present.0.retain(|_, object| !removed.contains(&object.kind()));
     assert_eq!(world.said(), [""; 0], "nothing is created again");
 }
+mod safeguards;

@@ -76,7 +76,7 @@ fn members_stop_only_after_the_final_backup_unless_it_is_skipped() {
 #[test]
 fn terminating_claim_keeps_members_running() {
     let mut world = requested(true);
-    world.2.terminating_claims = vec![1];
+    world.2.objects.deleted_claims = vec![1];
     assert!(why_waits(&world.0, &world.1, &world.2, at(NOW)).contains("claim of member 1 is being deleted"));
     set_stage(&mut world, Stage::Stopping);
     assert_eq!(decided(&world), enter(Stage::Waking));
