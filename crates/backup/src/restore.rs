@@ -134,6 +134,15 @@ impl RestoreTool {
         }
         let arguments: Vec<&str> = arguments.iter().map(String::as_str).collect();
         self.run(&arguments, Some(made.work_dir.path()), LIMIT).await?;
+        let database = made.database();
+        let cleared = tokio::task::spawn_blocking(move || cetcd_etcd::clear_alarms(&database)).await;
+        match cleared.map_err(io::Error::from).flatten() {
+            // A database that cannot be read is reported by the check that follows a restore.
+            Err(error) if error.kind() != io::ErrorKind::InvalidData => {
+                return Err(Error::io(format!("clear the alarms of {}", member.name))(error));
+            }
+            _ => {}
+        }
         if member.raft_index == 0 {
             return Ok(());
         }

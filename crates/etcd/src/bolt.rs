@@ -23,6 +23,8 @@ const KEYS: &[u8] = b"key";
 /// How many pages a leaf of the tree of all buckets takes at most: only small buckets stand in it, of a quarter of a
 /// page, and four of them where it flows over.
 const LONGEST_OF_BUCKETS: usize = 2;
+/// etcd has about a dozen buckets. The limit bounds the memory that another program's database can take.
+const MAX_BUCKETS: usize = 64;
 
 /// What a database holds.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -50,6 +52,8 @@ pub struct Bucket {
     pub entries: u64,
     /// The checksum over its keys and values in their order.
     pub crc: u32,
+    /// Its keys and values if it is small enough to be stored inline; otherwise empty.
+    pub inline: page::Entries,
 }
 
 impl Contents {
@@ -163,6 +167,9 @@ impl Reader {
             if let Some(page) = self.shelf.get(*page)? {
                 all.extend(buckets(&page, self.until)?);
             }
+            if all.len() > MAX_BUCKETS {
+                return Err(io::Error::new(io::ErrorKind::InvalidData, "it has more buckets than etcd uses"));
+            }
         }
         for bucket in all {
             let name = bucket.name.as_slice();
@@ -200,7 +207,7 @@ impl Reader {
                 contents.consistent_index = known.consistent_index.unwrap_or(0);
             }
             let name = String::from_utf8_lossy(name).into_owned();
-            contents.buckets.push(Bucket { name, entries: sums.entries, crc: sums.crc });
+            contents.buckets.push(Bucket { name, entries: sums.entries, crc: sums.crc, inline: bucket.inline });
         }
         Ok(contents)
     }

@@ -13,6 +13,7 @@ mod pages;
 mod path;
 pub mod raft_index;
 mod snapshot;
+pub mod snapshot_file;
 #[cfg(feature = "testing")]
 pub mod testing;
 pub mod versions;
@@ -20,7 +21,7 @@ pub mod words;
 
 pub use error::Error;
 pub use flags::command_arguments;
-pub use snapshot::{SnapshotBucket, SnapshotCheck, SnapshotInfo, database_contents};
+pub use snapshot::{SnapshotBucket, SnapshotCheck, SnapshotInfo, clear_alarms, database_contents};
 pub use versions::{Binaries, Installer, Versions};
 
 /// A result of this crate.

@@ -93,6 +93,27 @@ pub fn overwrite(file: &File, bucket: &str, key: &[u8], value: &[u8]) -> io::Res
     if old.len() == value.len() { file.write_all_at(value, at) } else { Err(broken()) }
 }
 
+/// Empties a bucket that fits in one page, by setting that page's count to zero. Returns whether anything was written.
+pub fn clear(file: &File, bucket: &str) -> io::Result<bool> {
+    let length = file.metadata()?.len();
+    let Meta { page_size, root, .. } = newest_meta(file, length)?;
+    let mut database = Database { file, page_size, pages_left: 2 * length / page_size, length };
+    if find(&mut database, root, bucket)?.is_none() {
+        return Ok(false);
+    }
+    let (at, entry) = locate(&mut database, root, bucket.as_bytes())?;
+    let page = match u64_at(&entry, 0)? {
+        0 => at + 16,
+        root => root.checked_mul(page_size).ok_or_else(broken)?,
+    };
+    let mut header = [0; PAGE_HEADER];
+    file.read_exact_at(&mut header, page)?;
+    if u16_at(&header, 8)? != LEAF || u16_at(&header, 10)? == 0 {
+        return Ok(false);
+    }
+    file.write_all_at(&[0; 2], page + 10).map(|()| true)
+}
+
 /// The file offset and the bytes of a key's value in the tree below `root`.
 fn locate(database: &mut Database<'_>, root: u64, key: &[u8]) -> io::Result<(u64, Vec<u8>)> {
     let mut found = None;

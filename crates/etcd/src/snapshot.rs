@@ -10,14 +10,19 @@ use std::{
 
 use sha2::{Digest, Sha256};
 
-use crate::bolt;
+use crate::{bolt, pages};
 
 /// The stream ends in the SHA-256 of what came before.
-const HASH_BYTES: usize = 32;
+pub(crate) const HASH_BYTES: usize = 32;
 /// bbolt's files are whole pages, and the smallest page is this.
-const PAGE: u64 = 512;
+pub(crate) const PAGE: u64 = 512;
 /// How much of a file is read at once.
 const READ: usize = 256 << 10;
+
+/// The entries of the buckets that are stored inline, by bucket name.
+pub(crate) type SmallBuckets = BTreeMap<String, bolt::page::Entries>;
+
+const WRONG_HASH: &str = "its contents do not match its trailing SHA-256";
 
 /// What a snapshot holds, taken from the snapshot itself.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
@@ -105,19 +110,49 @@ impl SnapshotCheck {
         if bytes % PAGE != HASH_BYTES as u64 {
             return Err(format!("its size of {bytes} bytes is not a whole number of pages plus a hash"));
         }
-        let found: [u8; HASH_BYTES] = self.hash.finalize().into();
-        if self.last != found {
-            return Err("its contents do not match its trailing SHA-256".to_owned());
+        if !self.has_valid_hash() {
+            return Err(WRONG_HASH.to_owned());
         }
-        let contents = self.database.finish().map_err(|error| match error.kind() {
+        let (info, _) = self.finish_with_buckets().map_err(|error| match error.kind() {
             io::ErrorKind::InvalidData => format!("it is not an etcd database: {error}"),
             _ => format!(
                 "it cannot be verified, because temporary files cannot be written to {}: {error}",
                 env::temp_dir().display()
             ),
         })?;
-        Ok(info(bytes, hex::encode(found), contents))
+        Ok(info)
     }
+
+    /// Completes a database that came without a hash, and returns that hash.
+    pub(crate) fn append_hash(&mut self) -> [u8; HASH_BYTES] {
+        let hash: [u8; HASH_BYTES] = self.hash.clone().chain_update(&self.last).finalize().into();
+        self.update(&hash);
+        hash
+    }
+
+    /// Like [`finish`](Self::finish). The error is [`io::ErrorKind::InvalidData`] if the snapshot is at fault.
+    pub(crate) fn finish_with_buckets(self) -> io::Result<(SnapshotInfo, SmallBuckets)> {
+        if !self.has_valid_hash() {
+            return Err(io::Error::new(io::ErrorKind::InvalidData, WRONG_HASH));
+        }
+        let mut contents = self.database.finish()?;
+        let small = contents.buckets.iter_mut().map(|bucket| (bucket.name.clone(), std::mem::take(&mut bucket.inline)));
+        let small = small.collect();
+        Ok((info(self.bytes, hex::encode(self.last), contents), small))
+    }
+
+    fn has_valid_hash(&self) -> bool {
+        self.last == <[u8; HASH_BYTES]>::from(self.hash.clone().finalize())
+    }
+}
+
+/// Removes the alarms from a restored database that no member has opened. Blocks.
+///
+/// They name members of the old cluster, and would make the new one refuse writes or all requests. etcd raises an alarm
+/// again if its cause remains.
+pub fn clear_alarms(path: &Path) -> io::Result<()> {
+    let file = File::options().read(true).write(true).open(path)?;
+    if pages::clear(&file, "alarm")? { file.sync_all() } else { Ok(()) }
 }
 
 /// What the database file of a member that does not run holds. Blocks. Its size and SHA-256 are left out: a file

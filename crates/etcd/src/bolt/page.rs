@@ -67,7 +67,12 @@ pub(super) struct Known {
 pub(super) struct BucketAt {
     pub(super) name: Vec<u8>,
     pub(super) at: At,
+    /// Its entries, if it is stored inline. bbolt stores a bucket inline if it takes at most a quarter of a page.
+    pub(super) inline: Entries,
 }
+
+/// Keys and values.
+pub(crate) type Entries = Vec<(Vec<u8>, Vec<u8>)>;
 
 pub(super) enum At {
     Page(u32),
@@ -75,10 +80,12 @@ pub(super) enum At {
     Inline(Summary, Known),
 }
 
-pub(super) struct Meta {
-    pub(super) page_size: usize,
+pub(crate) struct Meta {
+    pub(crate) page_size: usize,
     pub(super) root: u32,
-    pub(super) transaction: u64,
+    /// The number of pages that have ever been allocated.
+    pub(crate) pages: u64,
+    pub(crate) transaction: u64,
 }
 
 /// What a leaf page with all that flows over comes to.
@@ -134,7 +141,7 @@ pub(super) fn header(bytes: &[u8], number: u32) -> io::Result<(u16, u32)> {
     Ok((u16_at(bytes, 8)?, u32_at(bytes, 12)?))
 }
 
-pub(super) fn meta(bytes: &[u8], place: usize) -> Option<Meta> {
+pub(crate) fn meta(bytes: &[u8], place: usize) -> Option<Meta> {
     let bytes = bytes.get(place.checked_add(PAGE_HEADER)?..)?.get(..META)?;
     let page_size = u32_at(bytes, 8).ok()? as usize;
     let sound = u32_at(bytes, 0).ok()? == MAGIC
@@ -143,7 +150,7 @@ pub(super) fn meta(bytes: &[u8], place: usize) -> Option<Meta> {
         && page_size.is_power_of_two()
         && u64_at(bytes, META - 8).ok()? == fnv_64a(&bytes[..META - 8]);
     let root = u32::try_from(u64_at(bytes, 16).ok()?).ok()?;
-    sound.then_some(Meta { page_size, root, transaction: u64_at(bytes, 48).ok()? })
+    sound.then_some(Meta { page_size, root, pages: u64_at(bytes, 40).ok()?, transaction: u64_at(bytes, 48).ok()? })
 }
 
 /// The pages that a branch page leads to. They stand at its beginning, also where long keys make it flow over.
@@ -191,9 +198,18 @@ pub(super) fn buckets(page: &[u8], until: i64) -> io::Result<Vec<BucketAt>> {
     let is_bucket = |element: &io::Result<Element<'_>>| element.as_ref().map_or(true, |e| e.flags & BUCKET != 0);
     let bucket = |element: io::Result<Element<'_>>| {
         let Element { key, value, .. } = element?;
-        Ok(BucketAt { name: key.to_vec(), at: bucket_at(value, until)? })
+        let at = bucket_at(value, until)?;
+        let inline = match at {
+            At::Inline(summary, _) => entries(&value[BUCKET_HEADER..], summary.entries)?,
+            At::Page(_) => Entries::new(),
+        };
+        Ok(BucketAt { name: key.to_vec(), at, inline })
     };
     elements.filter(is_bucket).map(bucket).collect()
+}
+
+fn entries(page: &[u8], count: u16) -> io::Result<Entries> {
+    (0..usize::from(count)).map(|n| element(page, n).map(|entry| (entry.key.to_vec(), entry.value.to_vec()))).collect()
 }
 
 fn bucket_at(value: &[u8], until: i64) -> io::Result<At> {

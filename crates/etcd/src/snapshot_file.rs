@@ -1,0 +1,345 @@
+//! Reads a snapshot that another tool wrote: detects its form by content, unpacks it and verifies it in one pass.
+//!
+//! The input is any stream, so the same code reads an upload and a local file. The output is always what `etcdctl snapshot
+//! save` would have written: a database followed by its SHA-256.
+
+mod containers;
+#[cfg(test)]
+mod tests;
+
+use std::{
+    cell::{Cell, RefCell},
+    collections::BTreeSet,
+    io::{self, ErrorKind, Read},
+    path::{Path, PathBuf},
+};
+
+use crate::{
+    SnapshotCheck, SnapshotInfo,
+    bolt::page::{self, MAGIC, PAGE_HEADER},
+    offline::number,
+    snapshot::{HASH_BYTES, PAGE, SmallBuckets},
+};
+
+/// How many containers may be nested, as in a zip of a gzipped tar.
+const MAX_NESTING: usize = 3;
+/// The bytes that identify any form. A tar header is the longest.
+const SIGNATURE_BYTES: u64 = 512;
+/// The size of the parts that a [`Sink`] gets.
+const PART_BYTES: usize = 256 << 10;
+/// No system that runs etcd has smaller pages, and verifying needs memory for each page.
+const MIN_PAGE_BYTES: usize = 4096;
+/// How much [`check_start`] unpacks while it looks for the database.
+const PEEK_BYTES: u64 = 1 << 20;
+
+/// The sizes that a file must not exceed.
+#[derive(Debug, Clone, Copy)]
+pub struct Limits {
+    /// The database after unpacking.
+    pub database_bytes: u64,
+    /// The file itself, and each layer of it after unpacking. An archive also holds other files, such as the WAL.
+    pub file_bytes: u64,
+}
+
+/// Receives the unpacked snapshot. Nothing of it may be trusted until [`read`] has succeeded.
+pub trait Sink {
+    /// Called once before the first part, with the size that the database's header states.
+    fn begin(&mut self, bytes: u64) -> io::Result<()>;
+
+    /// Takes the next part.
+    fn write(&mut self, part: Vec<u8>) -> io::Result<()>;
+}
+
+/// A verified snapshot.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Summary {
+    /// The size, checksums and revision of the unpacked snapshot.
+    pub info: SnapshotInfo,
+    /// False for a copy of a member's `db` file, which has no SHA-256 and lacks the writes that were only in the WAL.
+    pub had_checksum: bool,
+    /// The major and minor version of the cluster that wrote it. A database that no member has run on has none.
+    pub version: Option<(u16, u16)>,
+    /// Whether etcd's authentication is on.
+    pub auth_enabled: bool,
+    /// The kinds of the alarms that were active, such as `NOSPACE`.
+    pub alarms: BTreeSet<&'static str>,
+}
+
+/// Why a file cannot be used.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The file has no bytes.
+    #[error("the file is empty")]
+    Empty,
+    /// The file has none of the known forms.
+    #[error("the file is not an etcd snapshot, an etcd database, or a gzip, zip or tar file that contains one")]
+    Foreign,
+    /// A bbolt database that another program wrote.
+    #[error("the file is a bbolt database, but not one of etcd")]
+    NotEtcd,
+    /// A container that is recognized but not read.
+    #[error("the file uses {0}, which is not supported")]
+    Unsupported(&'static str),
+    /// An archive without a database.
+    #[error("the archive contains no etcd database")]
+    NoDatabase,
+    /// An archive with more than one database.
+    #[error("the archive contains more than one database")]
+    SeveralDatabases,
+    /// The file ends too early.
+    #[error("the file is truncated")]
+    Truncated,
+    /// A checksum or a structure is wrong.
+    #[error("the file is damaged: {0}")]
+    Damaged(String),
+    /// The database exceeds [`Limits::database_bytes`].
+    #[error("the database is larger than the limit of {0} bytes")]
+    DatabaseTooLarge(u64),
+    /// The file or one of its layers exceeds [`Limits::file_bytes`].
+    #[error("the file or its unpacked content is larger than the limit of {0} bytes")]
+    FileTooLarge(u64),
+    /// The input failed.
+    #[error("cannot read the file: {0}")]
+    Input(#[source] io::Error),
+    /// The sink failed, or a temporary file could not be written.
+    #[error(transparent)]
+    Output(io::Error),
+}
+
+impl Error {
+    /// Classifies an error of a decoder.
+    fn unpacking(error: io::Error) -> Self {
+        if error.kind() == ErrorKind::UnexpectedEof { Self::Truncated } else { Self::Damaged(error.to_string()) }
+    }
+}
+
+/// Returns the database file of a data directory, or of its `member` or `member/snap` folder.
+pub fn database_in(directory: &Path) -> Option<PathBuf> {
+    ["member/snap/db", "snap/db", "db"].iter().map(|below| directory.join(below)).find(|path| path.is_file())
+}
+
+/// Reads `input` to its end and gives the snapshot in it to `sink`. Blocks.
+///
+/// If `size`, the length of the input, is known, a truncated or oversized file is refused after its first pages.
+pub fn read(input: impl Read, size: Option<u64>, limits: Limits, sink: &mut dyn Sink) -> Result<Summary, Error> {
+    if size.is_some_and(|size| size > limits.file_bytes) {
+        return Err(Error::FileTooLarge(limits.file_bytes));
+    }
+    unpack(input, size, limits, sink)
+}
+
+/// Refuses a file if its first bytes and its size already show that [`read`] would.
+pub fn check_start(start: &[u8], size: Option<u64>, limits: Limits) -> Result<(), Error> {
+    /// Stands for the rest of the file, and for a sink. Both end the check without a verdict.
+    struct Unknown;
+    impl Read for Unknown {
+        fn read(&mut self, _: &mut [u8]) -> io::Result<usize> {
+            Err(ErrorKind::Other.into())
+        }
+    }
+    impl Sink for Unknown {
+        fn begin(&mut self, _: u64) -> io::Result<()> {
+            Err(ErrorKind::Other.into())
+        }
+        fn write(&mut self, _: Vec<u8>) -> io::Result<()> {
+            Err(ErrorKind::Other.into())
+        }
+    }
+
+    if size.is_some_and(|size| size > limits.file_bytes) {
+        return Err(Error::FileTooLarge(limits.file_bytes));
+    }
+    let input = start.chain(Unknown).take(size.unwrap_or(u64::MAX));
+    match unpack(input, size, Limits { file_bytes: PEEK_BYTES, ..limits }, &mut Unknown) {
+        Ok(_) | Err(Error::Input(_) | Error::Output(_) | Error::FileTooLarge(_)) => Ok(()),
+        Err(error) => Err(error),
+    }
+}
+
+fn unpack(mut input: impl Read, size: Option<u64>, limits: Limits, sink: &mut dyn Sink) -> Result<Summary, Error> {
+    let meter = Meter { limit: limits.file_bytes, read: Default::default(), failure: RefCell::default() };
+    let mut search = Search { meter: &meter, limits, size, sink, found: None, is_in_archive: false };
+    let visited = search.visit(&mut input, 0);
+    // Decoders report a failure below them as their own.
+    meter.failure.take().map_or(visited, Err)?;
+    search.found.ok_or(Error::NoDatabase)
+}
+
+/// Counts the bytes at each depth of nesting, and keeps the failure that is not the file's content.
+struct Meter {
+    limit: u64,
+    read: [Cell<u64>; MAX_NESTING + 1],
+    failure: RefCell<Option<Error>>,
+}
+
+struct Metered<'a> {
+    input: &'a mut dyn Read,
+    meter: &'a Meter,
+    depth: usize,
+}
+
+impl Read for Metered<'_> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let total = &self.meter.read[self.depth];
+        let failure = match self.input.read(buffer) {
+            Ok(count) => {
+                total.set(total.get() + count as u64);
+                if total.get() <= self.meter.limit {
+                    return Ok(count);
+                }
+                Error::FileTooLarge(self.meter.limit)
+            }
+            Err(error) if self.depth > 0 || error.kind() == ErrorKind::Interrupted => return Err(error),
+            Err(error) => Error::Input(error),
+        };
+        self.meter.failure.borrow_mut().get_or_insert(failure);
+        Err(ErrorKind::Other.into())
+    }
+}
+
+/// The search for the one database in a file.
+struct Search<'a> {
+    meter: &'a Meter,
+    limits: Limits,
+    size: Option<u64>,
+    sink: &'a mut dyn Sink,
+    found: Option<Summary>,
+    /// Files of other kinds are skipped in an archive, and refused outside one.
+    is_in_archive: bool,
+}
+
+impl Search<'_> {
+    /// Reads one layer to its end, so that the checksums of the layers around it are verified too.
+    fn visit(&mut self, input: &mut dyn Read, depth: usize) -> Result<(), Error> {
+        if depth > MAX_NESTING {
+            return Err(Error::Unsupported("more than three nested archives"));
+        }
+        let mut input = Metered { input, meter: self.meter, depth };
+        let start = read_up_to(&mut input, SIGNATURE_BYTES)?;
+        let has = |at: usize, signature: &[u8]| start.get(at..).is_some_and(|rest| rest.starts_with(signature));
+        let mut whole = start.as_slice().chain(input);
+        if has(PAGE_HEADER, &MAGIC.to_le_bytes()) {
+            self.database(&mut whole, self.size.filter(|_| depth == 0))?;
+        } else if has(0, b"\x1f\x8b\x08") {
+            self.visit(&mut flate2::read::MultiGzDecoder::new(&mut whole), depth + 1)?;
+        } else if has(0, b"PK\x03\x04") {
+            self.is_in_archive = true;
+            containers::zip(&mut whole, &mut |path, entry| self.entry(path, entry, depth + 1))?;
+        } else if has(257, b"ustar") {
+            self.is_in_archive = true;
+            containers::tar(&mut whole, &mut |path, entry| self.entry(path, entry, depth + 1))?;
+        } else if !self.is_in_archive {
+            let known: [(&[u8], _); 3] = [(b"\x28\xb5\x2f\xfd", "zstd"), (b"\xfd7zXZ", "xz"), (b"BZh", "bzip2")];
+            return Err(match known.iter().find(|(signature, _)| has(0, signature)) {
+                Some((_, name)) => Error::Unsupported(name),
+                None if start.is_empty() => Error::Empty,
+                None => Error::Foreign,
+            });
+        }
+        skip(&mut whole)
+    }
+
+    fn entry(&mut self, path: &[u8], entry: &mut dyn Read, depth: usize) -> Result<(), Error> {
+        let mut names = path.rsplit(|byte| *byte == b'/');
+        // Beside `snap/db`, a member may have a database that it received or began to defragment.
+        let is_leftover = names.next() != Some(b"db") && names.next() == Some(b"snap");
+        if is_leftover && depth <= MAX_NESTING {
+            return skip(&mut Metered { input: entry, meter: self.meter, depth });
+        }
+        self.visit(entry, depth)
+    }
+
+    fn database(&mut self, input: &mut dyn Read, size: Option<u64>) -> Result<(), Error> {
+        if self.found.is_some() {
+            return Err(Error::SeveralDatabases);
+        }
+        let (mut part, stated) = read_header(input)?;
+        let limit = self.limits.database_bytes;
+        let is_too_large = |bytes: u64| bytes > limit.saturating_add(HASH_BYTES as u64);
+        let is_truncated = |bytes: u64| bytes < stated || ![0, HASH_BYTES as u64].contains(&(bytes % PAGE));
+        if is_too_large(stated.max(size.unwrap_or(0))) {
+            return Err(Error::DatabaseTooLarge(limit));
+        }
+        if size.is_some_and(is_truncated) {
+            return Err(Error::Truncated);
+        }
+        self.sink.begin(stated).map_err(Error::Output)?;
+        let mut check = SnapshotCheck::default();
+        while !part.is_empty() {
+            check.update(&part);
+            if is_too_large(check.bytes()) {
+                return Err(Error::DatabaseTooLarge(limit));
+            }
+            self.sink.write(part).map_err(Error::Output)?;
+            part = read_up_to(input, PART_BYTES as u64)?;
+        }
+        if is_truncated(check.bytes()) {
+            return Err(Error::Truncated);
+        }
+        let had_checksum = !check.bytes().is_multiple_of(PAGE);
+        if !had_checksum {
+            self.sink.write(check.append_hash().to_vec()).map_err(Error::Output)?;
+        }
+        let (info, small) = check.finish_with_buckets().map_err(|error| match error.kind() {
+            ErrorKind::InvalidData => Error::Damaged(error.to_string()),
+            _ => Error::Output(error),
+        })?;
+        self.found = Some(summarize(info, &small, had_checksum)?);
+        Ok(())
+    }
+}
+
+/// Reads the two meta pages. Returns them, and the size of the database that the newer one states.
+fn read_header(input: &mut dyn Read) -> Result<(Vec<u8>, u64), Error> {
+    let mut pages = read_up_to(input, SIGNATURE_BYTES)?;
+    if (pages.len() as u64) < SIGNATURE_BYTES {
+        return Err(Error::Truncated);
+    }
+    let first = page::meta(&pages, 0).filter(|meta| meta.page_size >= MIN_PAGE_BYTES);
+    let first = first.ok_or_else(|| Error::Damaged("its first page is corrupt".to_owned()))?;
+    let page_size = first.page_size;
+    pages.extend(read_up_to(input, 2 * page_size as u64 - SIGNATURE_BYTES)?);
+    let newer = page::meta(&pages, page_size).filter(|second| second.transaction > first.transaction);
+    Ok((pages, newer.unwrap_or(first).pages.saturating_mul(page_size as u64)))
+}
+
+fn summarize(info: SnapshotInfo, small: &SmallBuckets, had_checksum: bool) -> Result<Summary, Error> {
+    if !info.buckets.contains_key("key") || !info.buckets.contains_key("meta") {
+        return Err(Error::NotEtcd);
+    }
+    let entries = |bucket: &str| small.get(bucket).into_iter().flatten();
+    let value = |bucket: &str, key: &[u8]| entries(bucket).find(|entry| entry.0 == key).map(|entry| entry.1.as_slice());
+    let version = |bucket: &str, key: &[u8]| {
+        let mut numbers = std::str::from_utf8(value(bucket, key)?).ok()?.split('.').map(|part| part.parse().ok());
+        Some((numbers.next()??, numbers.next()??))
+    };
+    // An alarm's key is a protobuf message whose second field is its kind.
+    let kind = |(key, _): &(Vec<u8>, Vec<u8>)| match number(key, 2) {
+        Ok(1) => "NOSPACE",
+        Ok(2) => "CORRUPT",
+        _ => "UNKNOWN",
+    };
+    let mut alarms: BTreeSet<_> = entries("alarm").map(kind).collect();
+    if alarms.is_empty() && info.buckets.get("alarm").is_some_and(|bucket| bucket.entries > 0) {
+        alarms.insert("UNKNOWN");
+    }
+    Ok(Summary {
+        // During a downgrade the two differ, and only the higher version can read the data.
+        version: version("cluster", b"clusterVersion").max(version("meta", b"storageVersion")),
+        auth_enabled: value("auth", b"authEnabled") == Some(&[1]),
+        alarms,
+        had_checksum,
+        info,
+    })
+}
+
+/// Returns fewer bytes only at the end of the input.
+fn read_up_to(input: &mut dyn Read, bytes: u64) -> Result<Vec<u8>, Error> {
+    let mut part = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
+    input.take(bytes).read_to_end(&mut part).map_err(Error::unpacking)?;
+    Ok(part)
+}
+
+fn skip(input: &mut dyn Read) -> Result<(), Error> {
+    io::copy(input, &mut io::sink()).map(drop).map_err(Error::unpacking)
+}
