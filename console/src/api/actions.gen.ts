@@ -23,6 +23,7 @@ import type {
   EtcdDeletedInstance,
   EtcdEvent,
   EtcdHealthSummary,
+  EtcdImport,
   EtcdKey,
   EtcdLease,
   EtcdMemberState,
@@ -993,6 +994,21 @@ export interface IssueEtcdCertificateResponse {
   RequestId: string
 }
 
+export interface ImportEtcdSnapshotRequest {
+  NewInstance: EtcdRestoreTarget
+  FileSize?: number | null
+  FileStart?: string | null
+  DryRun?: boolean | null
+}
+
+export interface ImportEtcdSnapshotResponse {
+  UploadPath?: string | null
+  UploadTicket?: string | null
+  InstanceId?: string | null
+  Imported?: EtcdImport | null
+  RequestId: string
+}
+
 export interface ListAccessKeysRequest {
   TargetUin?: number | null
 }
@@ -1551,6 +1567,7 @@ export interface Actions {
   GetSecurityLastUsed: { request: GetSecurityLastUsedRequest; response: GetSecurityLastUsedResponse }
   GetUser: { request: GetUserRequest; response: GetUserResponse }
   IssueEtcdCertificate: { request: IssueEtcdCertificateRequest; response: IssueEtcdCertificateResponse }
+  ImportEtcdSnapshot: { request: ImportEtcdSnapshotRequest; response: ImportEtcdSnapshotResponse }
   ListAccessKeys: { request: ListAccessKeysRequest; response: ListAccessKeysResponse }
   ListAttachedGroupPolicies: { request: ListAttachedGroupPoliciesRequest; response: ListAttachedGroupPoliciesResponse }
   ListAttachedRolePolicies: { request: ListAttachedRolePoliciesRequest; response: ListAttachedRolePoliciesResponse }

@@ -215,6 +215,20 @@ export interface EtcdHealthSummary {
   PublicEndpoint?: string | null
 }
 
+export interface EtcdImport {
+  SnapshotName: string
+  SourceVersion?: string | null
+  EtcdVersion: string
+  Revision: number
+  Size: number
+  Warnings: EtcdImportWarning[]
+}
+
+export interface EtcdImportWarning {
+  Code: string
+  Message: string
+}
+
 export interface EtcdKey {
   Key: string
   Encoded: string

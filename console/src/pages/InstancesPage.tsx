@@ -8,6 +8,7 @@ import { AddressList } from './AddressList'
 import { fleet, grade, GRADES, ORDERS, type Row } from './fleet'
 import { isUnobserved } from './health'
 import { bytes } from './snapshots/backups'
+import { ImportSnapshot } from './snapshots/ImportSnapshot'
 import { matches, type ListSearch } from './match'
 import { Trouble } from './Trouble'
 import { Pager } from '../ui/Pager'
@@ -29,6 +30,7 @@ export function InstancesPage() {
   const search = useSearch({ from: '/shell/instances' })
   const navigate = useNavigate({ from: '/instances' })
   const [page, setPage] = useState(0)
+  const [importing, setImporting] = useState(false)
   const all = instances.data
   const summaries = useSummaries()
   const rows = useMemo(() => fleet(all ?? [], summaries ?? [], search.order), [all, summaries, search.order])
@@ -49,10 +51,14 @@ export function InstancesPage() {
             {quota === undefined ? all.length : t('instances.quota', { count: all.length, limit: quota })}
           </span>
         )}
-        <Link to="/instances/new" className="button-link heading-action">
+        <Button variant="outline" className="heading-action" onClick={() => setImporting(true)}>
+          {t('import.title')}
+        </Button>
+        <Link to="/instances/new" className="button-link">
           {t('instances.create')}
         </Link>
       </div>
+      {importing && <ImportSnapshot onClose={() => setImporting(false)} />}
       {instances.error && <Failure error={instances.error} retry={() => void instances.refetch()} />}
       {instances.isPending && <Waiting />}
       {all?.length === 0 && (

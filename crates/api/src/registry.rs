@@ -108,6 +108,7 @@ macro_rules! for_each_action {
             GetSecurityLastUsed,
             GetUser,
             IssueEtcdCertificate,
+            ImportEtcdSnapshot,
             ListAccessKeys,
             ListAttachedGroupPolicies,
             ListAttachedRolePolicies,

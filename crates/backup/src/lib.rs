@@ -57,7 +57,7 @@ pub use key::BackupKey;
 pub use location::Location;
 pub use manifest::{Contents, Manifest, RestoreTestOutcome, RestoreTestResult};
 pub use progress::Progress;
-pub use repository::{Inventory, Listing, Repository, Stored};
+pub use repository::{ImportError, Inventory, Listing, Received, Repository, Stored, Upload};
 pub use restore::{RestoreTool, RestoredMember};
 pub use restore_test::RestoreTester;
 pub use store::ObjectStore;

@@ -34,18 +34,18 @@ const BATCH: usize = 512 << 10;
 /// The same where the member's clients are not to notice: so much is worked upon in a fraction of a millisecond.
 const SMALL_BATCH: usize = 64 << 10;
 /// How many such batches may wait for a thread.
-const BATCHES: usize = 4;
+pub(crate) const BATCHES: usize = 4;
 /// How many bytes of a plain snapshot are checked and written at once.
 const PART: usize = 512 << 10;
 /// How many such parts there are, with the threads or between them.
 const PARTS: usize = 8;
 /// How much is written by one call. Linux takes pages for it in one piece, and for a larger one prefers memory that was
 /// not in use for long: on a virtual machine that costs four times as long, as its host has to bring it again.
-const WRITE: usize = 64 << 10;
+pub(crate) const WRITE: usize = 64 << 10;
 /// What is given to the storage at once, at least.
 const PIECE: usize = 256 << 10;
 /// How many pieces may wait for the storage or for a thread.
-const PIECES: usize = 8;
+pub(crate) const PIECES: usize = 8;
 
 /// What is wrong with a snapshot that opens.
 pub(crate) const OTHERWISE: &str = "its data does not match its manifest";
@@ -94,7 +94,7 @@ impl Pace {
     }
 
     /// Runs `work` on a thread of its own: those of a pool could not be given back their priority.
-    fn run<T: Send + 'static>(
+    pub(crate) fn run<T: Send + 'static>(
         self,
         name: &str,
         work: impl FnOnce() -> T + Send + 'static,
@@ -174,7 +174,7 @@ pub(crate) async fn take_in(
     Ok(TakenIn { info, compressed_bytes, stored_bytes })
 }
 
-fn seal(
+pub(crate) fn seal(
     subject: &Subject,
     mut batches: mpsc::Receiver<Vec<Bytes>>,
     sealed: &mpsc::Sender<Bytes>,
@@ -331,7 +331,7 @@ pub(crate) fn ends_as(plain: &File, expected: &Contents) -> io::Result<bool> {
     Ok(hex::encode(hash) == expected.sha256)
 }
 
-fn gone(error: impl fmt::Display) -> Error {
+pub(crate) fn gone(error: impl fmt::Display) -> Error {
     Error::io("finish a transfer")(io::Error::other(error.to_string()))
 }
 

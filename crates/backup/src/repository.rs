@@ -1,5 +1,6 @@
 //! The snapshots that are stored.
 
+mod import;
 mod inventory;
 
 use std::{
@@ -17,7 +18,10 @@ use futures::{StreamExt, TryStreamExt};
 use jiff::Timestamp;
 use tempfile::NamedTempFile;
 
-pub use self::inventory::Inventory;
+pub use self::{
+    import::{ImportError, Received, Upload},
+    inventory::Inventory,
+};
 use crate::{
     About, BackupKey, Contents, Error, Manifest, ObjectStore, Progress, RestoreTestResult, Result, SnapshotId,
     key::Purpose,

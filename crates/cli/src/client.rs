@@ -81,6 +81,11 @@ impl Client {
         Self { api, is_confirmed: self.is_confirmed.load(Ordering::Relaxed).into(), names: Mutex::default() }
     }
 
+    /// The underlying client, for a call whose response must not become the command's output.
+    pub fn api(&self) -> &cetcd_client::Client {
+        &self.api
+    }
+
     /// The URL of the API.
     pub fn endpoint(&self) -> &str {
         self.api.endpoint()

@@ -35,7 +35,7 @@ impl Exit {
             Some(Error::Refused { code, .. }) if code.starts_with("ResourceNotFound") => Self::NotFound,
             Some(Error::Refused { .. }) => Self::Refused,
             Some(Error::DryRun) => Self::Done,
-            Some(Error::Unreachable { .. } | Error::Untrusted { .. }) => Self::Unreachable,
+            Some(Error::Unreachable { .. } | Error::Interrupted { .. } | Error::Untrusted { .. }) => Self::Unreachable,
             Some(Error::Mismatch { .. }) | None => Self::Failed,
         }
     }

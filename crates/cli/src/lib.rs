@@ -21,6 +21,7 @@ mod events;
 mod exit;
 mod follow;
 mod help;
+mod import;
 mod instances;
 mod internet;
 mod keys;

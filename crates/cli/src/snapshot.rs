@@ -18,7 +18,7 @@ use indicatif::ProgressBar;
 use super::{
     Global,
     client::{Client, filter},
-    names,
+    import, names,
     output::{Format, cell, cells, inform, print, print_all, size},
     relocate, restore, stored,
 };
@@ -55,6 +55,8 @@ pub enum Snapshots {
     },
     /// Restore a snapshot in place or into a new instance, and wait until it is done
     Restore(restore::Restore),
+    /// Create an instance from a snapshot or data directory of another etcd cluster
+    Import(import::Import),
     /// Run a restore test: restore a snapshot into a temporary member and verify its data
     Prove {
         /// Name or ID of the instance
@@ -130,6 +132,7 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
             Ok(())
         }
         Snapshots::Restore(wanted) => restore::run(global, wanted),
+        Snapshots::Import(wanted) => import::run(global, wanted),
         Snapshots::Prove { id, name, timeout } => prove(&open(id)?, id, name, *timeout, format),
         Snapshots::Download(download) => stored::download(global, download),
         Snapshots::Verify(verify) => stored::verify(global, verify),

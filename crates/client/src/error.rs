@@ -27,6 +27,17 @@ pub enum Error {
         /// The cause.
         reason: String,
     },
+    /// An upload got no response of the API.
+    #[error(
+        "the upload to {endpoint} failed: {reason}\nIf a proxy is in front of the service, it must allow large PUT \
+         requests to /import. Check with `cetcd list` that no instance was created, then import the file again"
+    )]
+    Interrupted {
+        /// The URL of the API.
+        endpoint: String,
+        /// The cause.
+        reason: String,
+    },
     /// The API's certificate is untrusted, expired or for another host.
     #[error(
         "cannot verify the certificate of {endpoint}: {reason}\nUse a host name that the certificate contains, and pass \

@@ -20,7 +20,10 @@ mod transport;
 
 use std::time::Duration;
 
-use cetcd_api::{Action, ActionInfo, Code, DRY_RUN, Product, REQUEST_ID, RequestOf};
+use cetcd_api::{
+    Action, ActionInfo, Code, DRY_RUN, Product, REQUEST_ID, RequestOf,
+    actions::{ImportEtcdSnapshot, ImportEtcdSnapshotResponse},
+};
 use cetcd_signature::tc3::{Sign, sign};
 use secrecy::{ExposeSecret, SecretString};
 use serde_json::{Map, Value};
@@ -123,6 +126,35 @@ impl Client {
         }
     }
 
+    /// Uploads the file of an import with the ticket that `ImportEtcdSnapshot` returned. `chunks` add up to `size`.
+    pub fn upload(
+        &self,
+        ticket: &ImportEtcdSnapshotResponse,
+        size: Option<u64>,
+        chunks: impl Iterator<Item = Vec<u8>>,
+    ) -> Result<Reply<ImportEtcdSnapshotResponse>, Error> {
+        // Appended to the endpoint, anything but a path could name another host.
+        let path = ticket.upload_path.as_deref().filter(|path| path.starts_with('/'));
+        let (Some(path), Some(ticket)) = (path, &ticket.upload_ticket) else {
+            return Err(Error::Mismatch { part: "response", action: ImportEtcdSnapshot::INFO.name });
+        };
+        let size = size.map(|size| size.to_string());
+        let mut headers = vec![("X-Cetcd-Ticket", ticket.as_str()), ("Content-Type", "application/octet-stream")];
+        headers.extend(size.as_deref().map(|size| ("Content-Length", size)));
+        headers.extend(self.optional_headers());
+        let http = self.transport.put((&self.endpoint, path), &headers, chunks)?;
+        let envelope = serde_json::from_slice(&http.body).map_err(|_| Error::Interrupted {
+            endpoint: cetcd_http::redact(&self.endpoint),
+            reason: format!("the response is HTTP {}", http.status),
+        })?;
+        reply::<ImportEtcdSnapshot>(unwrap_envelope(envelope)?)
+    }
+
+    fn optional_headers(&self) -> impl Iterator<Item = (&str, &str)> {
+        let language = self.language.as_deref().map(|language| ("X-TC-Language", language));
+        language.into_iter().chain(self.key.token.as_ref().map(|token| ("X-TC-Token", token.expose_secret())))
+    }
+
     fn typed<A: Action>(&self, parameters: Map<String, Value>) -> Result<Reply<A::Response>, Error> {
         reply::<A>(self.call_raw(A::INFO.name, parameters)?)
     }
@@ -149,24 +181,28 @@ impl Client {
             self.key.secret_key.expose_secret(),
         );
         let mut headers: Vec<(&str, &str)> = signed.iter().map(|(name, value)| (*name, value.as_str())).collect();
-        headers.extend(self.language.as_deref().map(|language| ("X-TC-Language", language)));
-        headers.extend(self.key.token.as_ref().map(|token| ("X-TC-Token", token.expose_secret())));
+        headers.extend(self.optional_headers());
         let http = self.transport.post(&self.endpoint, &headers, body)?;
-        let mut envelope: Value = serde_json::from_slice(&http.body).map_err(|_| Error::Unreachable {
+        let envelope = serde_json::from_slice(&http.body).map_err(|_| Error::Unreachable {
             endpoint: self.endpoint.clone(),
             reason: format!("the response (HTTP {}) is not JSON, so this may not be a cetcd service", http.status),
         })?;
-        let response = envelope.get_mut("Response").map(Value::take).unwrap_or_default();
-        let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        match response.get("Error") {
-            None => Ok(response),
-            Some(error) if error["Code"] == Code::DryRunOperation.as_str() => Err(Error::DryRun),
-            Some(error) => Err(Error::Refused {
-                code: text(&error["Code"]),
-                message: text(&error["Message"]),
-                request_id: text(&response[REQUEST_ID.name]),
-            }),
-        }
+        unwrap_envelope(envelope)
+    }
+}
+
+/// Returns the JSON under `Response`, or the error in it.
+fn unwrap_envelope(mut envelope: Value) -> Result<Value, Error> {
+    let response = envelope.get_mut("Response").map(Value::take).unwrap_or_default();
+    let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
+    match response.get("Error") {
+        None => Ok(response),
+        Some(error) if error["Code"] == Code::DryRunOperation.as_str() => Err(Error::DryRun),
+        Some(error) => Err(Error::Refused {
+            code: text(&error["Code"]),
+            message: text(&error["Message"]),
+            request_id: text(&response[REQUEST_ID.name]),
+        }),
     }
 }
 

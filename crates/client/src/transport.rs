@@ -8,6 +8,8 @@ use crate::{CaError, Error};
 
 /// The limit for a whole request, including the response's body.
 const TIMEOUT: Duration = Duration::from_secs(60);
+/// How long an upload may stall, or wait for its response. A proxy may pass the whole file on only after it has arrived.
+const UPLOAD_PATIENCE: Duration = Duration::from_secs(600);
 /// The limit for a response's body.
 const MAX_BYTES: u64 = 50 * 1024 * 1024;
 /// How long an idle connection is kept for reuse.
@@ -39,13 +41,7 @@ impl Transport {
 
     /// Posts `body` to the root of `endpoint`. A failure is [`Error::Untrusted`] or [`Error::Unreachable`].
     pub fn post(&self, endpoint: &str, headers: &[(&str, &str)], body: &[u8]) -> Result<Response, Error> {
-        let unreachable = |error: cetcd_http::Error| {
-            let endpoint = cetcd_http::redact(endpoint);
-            match error {
-                cetcd_http::Error::Certificate(reason) => Error::Untrusted { endpoint, reason },
-                error => Error::Unreachable { endpoint, reason: error.to_string() },
-            }
-        };
+        let unreachable = |error| unreachable(endpoint, error);
         let mut request = Request::post(format!("{endpoint}/"));
         for (name, value) in headers {
             request = request.header(*name, *value);
@@ -53,6 +49,32 @@ impl Transport {
         let request = request.body(Bytes::copy_from_slice(body)).map_err(|error| unreachable(error.into()))?;
         let response = self.0.fetch(request).map_err(unreachable)?;
         Ok(Response { status: response.status().to_string(), body: response.into_body().into() })
+    }
+
+    /// Sends `chunks` as the body of a PUT request to `path`.
+    pub fn put(
+        &self,
+        (endpoint, path): (&str, &str),
+        headers: &[(&str, &str)],
+        chunks: impl Iterator<Item = Vec<u8>>,
+    ) -> Result<Response, Error> {
+        let request = Request::put(format!("{endpoint}{path}"));
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let request = request.body(()).map_err(|error| unreachable(endpoint, error.into()))?;
+        let response = self.0.upload(request, chunks.map(Bytes::from), UPLOAD_PATIENCE);
+        let response = response.map_err(|error| match unreachable(endpoint, error) {
+            Error::Unreachable { endpoint, reason } => Error::Interrupted { endpoint, reason },
+            other => other,
+        })?;
+        Ok(Response { status: response.status().to_string(), body: response.into_body().into() })
+    }
+}
+
+fn unreachable(endpoint: &str, error: cetcd_http::Error) -> Error {
+    let endpoint = cetcd_http::redact(endpoint);
+    match error {
+        cetcd_http::Error::Certificate(reason) => Error::Untrusted { endpoint, reason },
+        error => Error::Unreachable { endpoint, reason: error.to_string() },
     }
 }
 

@@ -30,7 +30,7 @@ pub use controller::{BackupController, BackupOutcome};
 pub use metrics::BackupMetrics;
 pub use probing::StorageProbe;
 pub use slots::{BackendGuard, Slots};
-pub use stored::{Fence, Moved, StorageDependencies, StoredBackups};
+pub use stored::{Fence, Moved, StorageDependencies, StoredBackups, StoredUpload};
 pub(crate) use take::{Cluster, take_now};
 
 /// Object storage as the controller uses it. Every method may be repeated after any failure or crash and ends in the

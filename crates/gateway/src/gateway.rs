@@ -35,6 +35,7 @@ use crate::rate::Rates;
 use crate::replay::{Once, ReplayGuard};
 use crate::response::response;
 use crate::sign_in::SignIn;
+use crate::upload::Uploads;
 use crate::{Error, EventStreams, Replica};
 
 /// A request that takes longer is always logged.
@@ -77,6 +78,7 @@ pub(crate) struct Inner<S> {
     pub(crate) audit: Option<AuditLog>,
     /// Streams of changes, where there are any.
     pub(crate) streams: OnceLock<Arc<EventStreams>>,
+    pub(crate) uploads: OnceLock<Uploads<S>>,
     pub(crate) credentials: Arc<dyn Credentials>,
     /// Where it is one of several.
     replica: OnceLock<Replica>,
@@ -136,6 +138,7 @@ impl<S: Dispatch> Gateway<S> {
                 changes: TaskTracker::new(),
                 audit,
                 streams: OnceLock::new(),
+                uploads: OnceLock::new(),
                 replica: OnceLock::new(),
                 service,
                 credentials,
@@ -189,6 +192,13 @@ impl<S: Dispatch> Gateway<S> {
     /// Whether an address may ask for anything more in this second.
     pub(crate) fn may_ask(&self, source: IpAddr) -> bool {
         self.inner.rates.check_source(source, self.inner.clock.now().as_second()).is_ok()
+    }
+
+    /// Counts a request that has no signature against the rate limits of its caller.
+    pub(crate) fn check_rate(&self, action: &'static ActionInfo, context: &Context) -> Result<(), ApiError> {
+        let (account, user) = (Arc::clone(&context.account), Arc::clone(&context.user));
+        let pair = KeyPair { account, user, ..KeyPair::anonymous(context.source_ip) };
+        self.inner.rates.check(action.name, &context.region, &pair, context.now.as_second())
     }
 
     /// The service behind the gateway.

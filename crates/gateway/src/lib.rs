@@ -33,6 +33,7 @@ mod response;
 mod server;
 mod sign_in;
 mod streams;
+mod upload;
 
 pub use error::Error;
 pub use gateway::Gateway;

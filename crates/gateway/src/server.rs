@@ -28,7 +28,7 @@ use tower::ServiceExt;
 
 use crate::entrance::Entrance;
 use crate::metrics::Held;
-use crate::{Error, Gateway, console, ops, streams};
+use crate::{Error, Gateway, console, ops, streams, upload};
 
 type Answer = Response<Either<Full<Bytes>, axum::body::Body>>;
 
@@ -145,6 +145,9 @@ impl<S: Dispatch> Gateway<S> {
             && streams::is_stream(request.method(), request.uri(), request.headers())
         {
             return streams.answer(request.headers(), Arc::clone(&self.inner.credentials), busy).map(Either::Right);
+        }
+        if upload::is_upload(&request) {
+            return Box::pin(self.upload(request, source)).await.map(Either::Left);
         }
         if let Some(response) = console::answer(request.method(), request.uri(), request.headers(), path) {
             return response.map(Either::Left);

@@ -4,13 +4,16 @@
 //! thread notices when a server closes an idle connection. It also lets a caller block inside another executor, as the
 //! trace exporter does.
 
-use std::sync::{Mutex, PoisonError, mpsc};
+use std::{
+    sync::{Mutex, PoisonError, mpsc},
+    time::Duration,
+};
 
 use bytes::Bytes;
 use http::{Request, Response};
 use tokio::runtime::{Builder, Handle, Runtime};
 
-use crate::{Error, Options, Result};
+use crate::{Error, Options, Result, upload::Upload};
 
 /// The blocking form of [`crate::Client`].
 #[derive(Debug, Clone)]
@@ -32,6 +35,32 @@ impl Client {
     pub fn fetch(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {
         let client = self.0.clone();
         run(async move { client.fetch(request).await })
+    }
+
+    /// Sends `chunks` as the body of a request, and reads the whole response. Stops sending if the response comes first.
+    ///
+    /// `patience` limits the wait for each chunk to be accepted, and for the response after the last one.
+    pub fn upload(
+        &self,
+        request: Request<()>,
+        chunks: impl Iterator<Item = Bytes>,
+        patience: Duration,
+    ) -> Result<Response<Bytes>> {
+        let client = self.0.clone();
+        let upload = run(async move { Upload::start(&client, request.map(|()| Bytes::new())) })?;
+        for chunk in chunks {
+            let sender = upload.chunks.clone();
+            let sent = run(async move { Ok(tokio::time::timeout(patience, sender.send(chunk)).await) })?;
+            match sent {
+                Ok(Ok(())) if !upload.response.is_finished() => {}
+                Err(_) if !upload.response.is_finished() => {
+                    upload.response.abort();
+                    return Err(Error::Timeout(patience));
+                }
+                _ => break,
+            }
+        }
+        run(upload.finish(patience))
     }
 }
 

@@ -83,6 +83,15 @@ impl Client {
         Ok(Response::from_parts(head, body.bytes().await?))
     }
 
+    /// Adds this client's headers to an upload. Returns its connector and its limit for the response's size.
+    pub(crate) fn prepare_upload(&self, request: &mut Request<Bytes>) -> (Connector, Option<u64>) {
+        request.headers_mut().entry(header::USER_AGENT).or_insert(HeaderValue::from_static(USER_AGENT));
+        if let Some(login) = proxy::login(&self.0.proxies, request.uri()) {
+            request.headers_mut().insert(header::PROXY_AUTHORIZATION, login);
+        }
+        (Connector::new(&self.0.options, Arc::clone(&self.0.proxies)), self.0.options.max_body_bytes)
+    }
+
     async fn follow(&self, mut request: Request<Bytes>) -> Result<Response<Incoming>> {
         for _ in 0..=redirect::MAX_REDIRECTS {
             url::prepare(&mut request)?;

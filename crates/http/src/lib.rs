@@ -11,6 +11,7 @@ mod error;
 mod proxy;
 mod redirect;
 mod trust;
+mod upload;
 mod url;
 
 pub use body::Body;

@@ -10,6 +10,7 @@ pub mod bundle;
 pub mod copies;
 pub mod disks;
 mod hosts;
+mod imports;
 mod launcher;
 pub mod log;
 mod metering;

@@ -37,7 +37,8 @@ use cetcd_monitor::Monitor;
 use cetcd_runtime::{Endpoints, Members, Software};
 use cetcd_runtime_process::{self as process, ProcessEndpoints, ProcessMembers};
 use cetcd_service::{
-    Accounts, AuditOptions, BackupStorage, Limits, MemberLogs, Queues, RequestStore, Service, StoredTargets, TokioTimer,
+    Accounts, AuditOptions, BackupStorage, Imports, Limits, MemberLogs, Queues, RequestStore, Service, StoredTargets,
+    TokioTimer,
 };
 use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
 use prometheus_client::registry::Registry;
@@ -53,6 +54,7 @@ use crate::{
     copies::Copies,
     disks,
     hosts::Hosts,
+    imports::ForImports,
     launcher::HostSoftware,
     metering::Meter,
     metrics,
@@ -147,6 +149,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
     let probe = storage_probe(&base, &backups);
+    let imports = imports(&base, &backups, &world.leadership)?;
     let service = service(&base, (world.clusters(), hosts), Arc::new(ForHandlers(backups)), &monitor, &accounts)?;
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
@@ -159,6 +162,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         Arc::clone(&registry),
     )?;
     gateway.serve_streams(streams);
+    gateway.accept_imports(Arc::clone(&imports));
     gateway.offer_sign_in(SignIn::new(Arc::clone(&gateway.service().logins), base.settings.identity.offers()));
 
     let listen = base.settings.listen;
@@ -219,6 +223,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         let stop = stop.clone();
         background.spawn(async move { leader.lead(&stop).await });
     }
+    background.spawn(imports.sweep(gateway.clone(), stop.clone()));
     background.spawn(supervisor::warn_of_kill_mode());
     if let Some(copy) = audit_copy(&base.settings, &base.dir) {
         background.spawn(copy.run(stop.clone()));
@@ -257,6 +262,15 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     checked?;
     tracing::info!("stopped; members and endpoints keep running");
     Ok(())
+}
+
+fn imports(base: &Base, backups: &Arc<StoredBackups>, leadership: &Arc<dyn Leadership>) -> Result<Arc<Imports>> {
+    let storage = ForImports {
+        backups: Arc::clone(backups),
+        hosts_members: base.settings.runtime.remote()?.is_none(),
+        must_lead: base.settings.backup.url.is_none().then(|| Arc::clone(leadership)),
+    };
+    Ok(Imports::new(Arc::new(storage), base.entropy.as_ref(), base.candidate.is_none()))
 }
 
 fn storage_probe(base: &Base, backups: &Arc<StoredBackups>) -> StorageProbe {

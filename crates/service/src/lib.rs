@@ -40,6 +40,12 @@ pub use dry_run::RequestStore;
 pub use error::Error;
 pub use handlers::{
     backups::buckets::AllowedBuckets,
+    backups::import::{
+        IMPORT_PATH, ImportPermit, TicketHolder,
+        uploads::{
+            FileUpload, ImportFailure, ImportStorage, Imports, IncomingSnapshot, PublishedSnapshot, ReceivedSnapshot,
+        },
+    },
     backups::storage::{BackupStorage, Transferred, Unlisted},
     billing::usage::{Charging, Prices},
     data::keys::KeyAccess,

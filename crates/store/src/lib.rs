@@ -27,6 +27,7 @@ mod error;
 pub mod events;
 pub mod generation;
 pub mod guard;
+pub mod imports;
 pub mod issued;
 pub mod memory;
 pub mod metrics_proxy;

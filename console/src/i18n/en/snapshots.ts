@@ -60,4 +60,14 @@ export const snapshots = {
   'share.nobody': 'No other accounts',
   'share.title': 'Share {name}',
   'share.with': 'Shared with',
+
+  'import.title': 'Import snapshot',
+  'import.file': 'Snapshot file',
+  'import.fileHint': 'The output of `etcdctl snapshot save`, a copy of `member/snap/db`, or a gzip, zip or tar file that contains one. The database may have up to 8 GiB.',
+  'import.sameVersion': 'Same minor version as the file',
+  'import.submit': 'Import',
+  'import.progress': 'Uploaded {sent} of {total}',
+  'import.proxy': 'A proxy answered the upload with HTTP {status}. It must allow large PUT requests to `/import`.',
+  'import.done': 'Imported {size} at revision {revision}. The instance is starting with etcd {version}.',
+  'import.open': 'Open instance',
 }

@@ -197,6 +197,7 @@ export const words = {
   'problem.members': '{down} of {all} members are down',
   'problem.other': 'The {type} check failed',
   'origin.before_restore': 'Before a restore',
+  'origin.import': 'Imported',
   'origin.before_upgrade': 'Before an upgrade',
   'origin.manual': 'Manual',
   'origin.policy': 'Scheduled',

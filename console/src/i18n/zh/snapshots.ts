@@ -56,4 +56,14 @@ export const snapshots: Record<keyof typeof en, string> = {
   'share.nobody': '未共享',
   'share.title': '共享 {name}',
   'share.with': '已共享给',
+
+  'import.title': '导入快照',
+  'import.file': '快照文件',
+  'import.fileHint': '`etcdctl snapshot save` 的输出、`member/snap/db` 的副本，或包含其中之一的 gzip、zip、tar 文件。数据库最大 8 GiB。',
+  'import.sameVersion': '与文件相同的次版本',
+  'import.submit': '导入',
+  'import.progress': '已上传 {sent}，共 {total}',
+  'import.proxy': '代理对上传返回了 HTTP {status}。代理必须允许发往 `/import` 的大型 PUT 请求。',
+  'import.done': '已导入 {size}，修订版本为 {revision}。实例正在以 etcd {version} 启动。',
+  'import.open': '打开实例',
 }

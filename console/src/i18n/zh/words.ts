@@ -199,6 +199,7 @@ export const words: Record<keyof typeof en, string> = {
   'problem.members': '{all} 个成员中有 {down} 个不可用',
   'problem.other': '{type} 检查未通过',
   'origin.before_restore': '恢复前',
+  'origin.import': '导入',
   'origin.before_upgrade': '升级前',
   'origin.manual': '手动',
   'origin.policy': '定时',

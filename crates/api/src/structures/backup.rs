@@ -12,7 +12,7 @@ structure! {
         "State" state: String => values(&["pending", "running", "done", "failed", "deleting", "missing"]),
             example("done");
         /// What triggered the backup.
-        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore"]),
+        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore", "import"]),
             example("manual");
         /// Name of the policy that took the backup. Null if no policy took it.
         "Policy" policy: Option<String> => example("default-backup-policy");

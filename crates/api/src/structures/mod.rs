@@ -6,6 +6,7 @@ mod billing;
 mod etcd_users;
 mod health;
 mod identity;
+mod import;
 mod inspect;
 mod instance;
 mod prometheus;
@@ -26,6 +27,7 @@ pub use identity::{
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,
     StrategyInfo, SubAccountInfo,
 };
+pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};

@@ -1,5 +1,6 @@
 //! Backups in object storage, as [`cetcd_backup`] keeps them, each instance's under a key of its own.
 
+mod import;
 mod keys;
 mod places;
 mod search;
@@ -21,7 +22,7 @@ use cetcd_runtime::Software;
 use cetcd_store::{Store, seal::Sealer};
 use jiff::{SignedDuration, Timestamp};
 
-pub use self::search::Moved;
+pub use self::{import::StoredUpload, search::Moved};
 use self::{
     places::{Known, Place},
     search::{Search, limited},
@@ -202,9 +203,12 @@ impl StoredBackups {
 }
 
 fn object_id(snapshot: &Snapshot) -> Result<SnapshotId, BackupError> {
-    let bad =
-        || BackupError { reason: format!("{:?} is not a valid object name", snapshot.object), cause: Cause::Damaged };
-    SnapshotId::parse(&snapshot.object).ok_or_else(bad)
+    parse_object(&snapshot.object)
+}
+
+fn parse_object(name: &str) -> Result<SnapshotId, BackupError> {
+    let bad = || BackupError { reason: format!("{name:?} is not a valid object name"), cause: Cause::Damaged };
+    SnapshotId::parse(name).ok_or_else(bad)
 }
 
 fn contents(manifest: &Manifest) -> Contents {
@@ -344,9 +348,14 @@ impl Backups for StoredBackups {
     }
 
     async fn fetch(&self, snapshot: &Snapshot, restore: &str) -> Result<(), BackupError> {
+        let plain = self.plain(restore);
+        // An upload to this process was verified as it arrived. Its restore test checks the stored copy.
+        if snapshot.origin == Origin::Import && tokio::fs::rename(self.uploaded(&snapshot.object), &plain).await.is_ok()
+        {
+            return Ok(());
+        }
         let place = self.place_of(snapshot).await?;
         let key = self.known_key(&snapshot.instance, &place).await?;
-        let plain = self.plain(restore);
         // Half of it may be there, from a try that was cut off.
         remove_file(&plain).await?;
         make_private_dir(&self.restores()).await?;

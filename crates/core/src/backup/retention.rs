@@ -46,7 +46,7 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
     kept.extend(all.iter().filter(failed).take(KEPT_FAILED).map(|snapshot| name(snapshot)));
 
     let is_ours = |snapshot: &&Snapshot| match &snapshot.origin {
-        Origin::Manual => false,
+        Origin::Manual | Origin::Import => false,
         Origin::Policy { policy } => policies.iter().any(|known| known.name == *policy),
         Origin::BeforeUpgrade { .. } | Origin::BeforeRestore { .. } => true,
     };

@@ -118,6 +118,8 @@ pub enum Origin {
         /// The restore.
         restore: String,
     },
+    /// It was uploaded, and the instance was created from it. Only a request removes it.
+    Import,
 }
 
 /// How far a snapshot is.

@@ -98,8 +98,9 @@ async fn harm(preset: &str, info: &'static ActionInfo) -> Vec<String> {
     for request in requests {
         let mut problems = Vec::new();
         if let Ok(response) = world.send(&caller, info, &request).await {
-            // The ticket opens a stream that only names the instances that changed.
-            let has_secret = info.name != "OpenEtcdEventStream"
+            // The ticket opens a stream that only names the instances that changed. An import's ticket only creates
+            // an instance from the caller's own file.
+            let has_secret = !["OpenEtcdEventStream", "ImportEtcdSnapshot"].contains(&info.name)
                 && cetcd_api::redacted(info.response, &response).to_string().contains("[redacted]");
             if has_secret || response.to_string().contains(PASSWORD) {
                 problems.push("returns a secret");

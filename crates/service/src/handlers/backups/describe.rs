@@ -85,6 +85,7 @@ fn shown(snapshot: &Snapshot, transferred: Option<Transferred>) -> EtcdBackup {
         Origin::Policy { .. } => "policy",
         Origin::BeforeUpgrade { .. } => "before_upgrade",
         Origin::BeforeRestore { .. } => "before_restore",
+        Origin::Import => "import",
     };
     // A past test says nothing about objects that are gone.
     let (contents, restore_test) =

@@ -31,6 +31,16 @@ use crate::{
     },
 };
 
+/// The sources of a new instance's desired state, other than the request.
+pub(super) struct Origins {
+    /// A version that can read the snapshot.
+    pub version: EtcdVersion,
+    /// The snapshot's size.
+    pub bytes: u64,
+    /// The desired state of the instance that the snapshot was taken from.
+    pub like: Option<Spec>,
+}
+
 impl Handler<RestoreEtcdSnapshot> for Service {
     /// Of another account no snapshot is found unless it is shared, of another region than the request's none at all.
     async fn handle(
@@ -134,7 +144,7 @@ impl Service {
 
     /// The VPC, the members' subnets and the endpoint's subnet. Each is as requested, else as in the original if that fits
     /// the request and still exists, else the default of `cetcd create`.
-    fn network_of(
+    pub(super) fn network_of(
         &self,
         region: &str,
         target: &EtcdRestoreTarget,
@@ -161,13 +171,8 @@ impl Service {
         Ok((vpc_id, subnets, service))
     }
 
-    async fn restore_to_new(
-        &self,
-        context: &Context,
-        target: &EtcdRestoreTarget,
-        contents: &Contents,
-        restore: Restore,
-    ) -> Result<InstanceId, Error> {
+    /// The context in the new instance's region. Fails if the caller may not create an instance there.
+    pub(super) fn destination(&self, context: &Context, target: &EtcdRestoreTarget) -> Result<Context, Error> {
         let region = target.region.as_deref().filter(|region| !region.is_empty()).unwrap_or(&context.region);
         if !self.regions.iter().any(|known| known == region) {
             return Err(Error::wrong_value(region, "NewInstance.Region").expected_one_of(self.regions.as_slice()));
@@ -175,8 +180,28 @@ impl Service {
         let there = Context { region: region.into(), ..context.clone() };
         there.require(&there.instance("*"))?;
         there.require_effect(Effect::CREATES_INSTANCE, &there.instance("*"))?;
+        Ok(there)
+    }
+
+    pub(super) fn requested_version(&self, target: &EtcdRestoreTarget) -> Result<Option<EtcdVersion>, Error> {
+        let text = target.etcd_version.as_deref().filter(|text| !text.is_empty());
+        text.map(|text| parameters::version(text, &self.offered())).transpose()
+    }
+
+    async fn restore_to_new(
+        &self,
+        context: &Context,
+        target: &EtcdRestoreTarget,
+        contents: &Contents,
+        restore: Restore,
+    ) -> Result<InstanceId, Error> {
+        let there = self.destination(context, target)?;
         let like = self.original(context, &restore.source, contents);
-        let spec = self.spec_of(&there, target, contents, like, restore)?;
+        let inherited =
+            || like.as_ref().map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone());
+        let version = self.requested_version(target)?.unwrap_or_else(inherited);
+        check_version(contents, &version)?;
+        let spec = self.spec_of(&there, target, Origins { version, bytes: contents.bytes, like }, Some(restore))?;
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
         let like = spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
         let like = like.unwrap_or_default();
@@ -186,21 +211,15 @@ impl Service {
     }
 
     /// The desired state of the new instance: as requested, else as in the original, else the default.
-    fn spec_of(
+    pub(super) fn spec_of(
         &self,
         there: &Context,
         target: &EtcdRestoreTarget,
-        contents: &Contents,
-        like: Option<Spec>,
-        restore: Restore,
+        Origins { version, bytes, like }: Origins,
+        restore: Option<Restore>,
     ) -> Result<Spec, Error> {
         let like = like.as_ref();
         let (vpc_id, subnet_ids, service_subnet_id) = self.network_of(&there.region, target, like)?;
-        let version = match target.etcd_version.as_deref().filter(|text| !text.is_empty()) {
-            Some(text) => parameters::version(text, &self.offered())?,
-            None => like.map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone()),
-        };
-        check_version(contents, &version)?;
         let size = match (target.size, like) {
             (Some(size), _) => parameters::size(size, "NewInstance.Size")?,
             (None, Some(spec)) => spec.cluster.size,
@@ -209,8 +228,8 @@ impl Service {
         let mut base = like.cloned().unwrap_or_else(|| Spec::new(version.clone()));
         Settings::try_from(target)?.apply(&mut base)?;
         // A database that is full is a little larger than its quota, and no storage is large enough for it.
-        if base.quota_bytes() < contents.bytes.min(LARGEST_QUOTA) {
-            return Err(too_small(base.cluster.disk_size_gb, contents.bytes));
+        if base.quota_bytes() < bytes.min(LARGEST_QUOTA) {
+            return Err(too_small(base.cluster.disk_size_gb, bytes));
         }
         Ok(Spec {
             meta: Meta {
@@ -235,7 +254,7 @@ impl Service {
                 internet: None,
                 ..base.cluster
             },
-            requests: Requests { restore: Some(restore), ..Requests::default() },
+            requests: Requests { restore, ..Requests::default() },
             hosting: base.hosting,
         })
     }

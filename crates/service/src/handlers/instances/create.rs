@@ -33,6 +33,13 @@ pub(crate) struct Wanted {
     pub watch: Watch,
 }
 
+/// The ID of an instance whose other records are written in the transaction that creates it.
+pub(crate) struct Prepared {
+    pub id: InstanceId,
+    /// The conditions and writes to add.
+    pub txn: Txn,
+}
+
 impl Wanted {
     pub fn read(
         request: CreateEtcdInstanceRequest,
@@ -109,6 +116,16 @@ fn overtaken() -> Error {
 impl Service {
     /// Accepts an instance. `kind` is the task that shows how far it is.
     pub(crate) async fn create(&self, context: &Context, wanted: &Wanted, kind: TaskKind) -> Result<InstanceId, Error> {
+        self.create_with(context, wanted, kind, None).await
+    }
+
+    pub(crate) async fn create_with(
+        &self,
+        context: &Context,
+        wanted: &Wanted,
+        kind: TaskKind,
+        prepared: Option<&Prepared>,
+    ) -> Result<InstanceId, Error> {
         if wanted.spec.cluster.internet.is_some() {
             context.require_effect(Effect::OPENS_PUBLIC_ADDRESS, &context.instance("*"))?;
         }
@@ -119,7 +136,7 @@ impl Service {
         // A try fails where another creation of the account was quicker. Each of those takes a place, so after as
         // many failures as there are places the next try finds that none is left.
         let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);
-        retry(attempts, || self.try_create(context, wanted, kind)).await?.ok_or_else(overtaken)
+        retry(attempts, || self.try_create(context, wanted, kind, prepared)).await?.ok_or_else(overtaken)
     }
 
     /// `None` where another creation of this account and region came between, or the drawn ID is taken.
@@ -128,6 +145,7 @@ impl Service {
         context: &Context,
         wanted: &Wanted,
         kind: TaskKind,
+        prepared: Option<&Prepared>,
     ) -> Result<Option<InstanceId>, Error> {
         // Every creation moves this key. The view counts all of them up to its revision, and the transaction holds
         // only while it has not moved on: two creations never take the same place.
@@ -143,7 +161,7 @@ impl Service {
         let (monitor, extra) = self.choose(context, &wanted.watch).await?;
         let kubernetes = self.networks.vpc(&context.region, &wanted.spec.cluster.vpc_id).and_then(Vpc::on_kubernetes);
         let instance = Instance {
-            id: InstanceId::draw(self.entropy.as_ref()),
+            id: prepared.map_or_else(|| InstanceId::draw(self.entropy.as_ref()), |prepared| prepared.id.clone()),
             account: context.account.as_ref().to_owned(),
             region: context.region.as_ref().to_owned(),
             created_at: context.now,
@@ -161,7 +179,9 @@ impl Service {
         }
         let task = Task::accepted(self.entropy.uuid(), kind, &instance, context.now);
         let id = instance.id.clone();
-        let mut txn = Txn::new()
+        let mut txn = prepared
+            .map(|prepared| prepared.txn.clone())
+            .unwrap_or_default()
             .when(Compare::mod_revision(&quota_key, revision))
             .when(Compare::absent(records::instance_key(&id)))
             .when(Compare::absent(records::task_key(&task)))

@@ -1,0 +1,213 @@
+//! Stores a snapshot that another tool wrote. Unpacking and verifying, encrypting, and writing the plain copy each run on
+//! their own thread, with short queues between them.
+
+use std::{
+    fs::{File, OpenOptions},
+    io::{self, Read, Write},
+    os::unix::fs::OpenOptionsExt,
+    path::PathBuf,
+    sync::Arc,
+};
+
+use bytes::Bytes;
+use cetcd_core::InstanceId;
+use cetcd_etcd::snapshot_file::{self, Limits, Sink, Summary};
+use futures::{StreamExt, stream::BoxStream};
+use jiff::Timestamp;
+use tokio::sync::mpsc;
+
+use super::{Part, Repository};
+use crate::{
+    About, BackupKey, Contents, Error, Manifest, Result, SnapshotId,
+    key::Purpose,
+    manifest::{self, FORMAT},
+    pipeline::{self, BATCHES, PIECES, Pace, Subject, WRITE, gone},
+    restore::require_room,
+};
+
+/// How many chunks of the upload may wait to be unpacked. The HTTP server's chunks have at most 256 KiB.
+const CHUNKS: usize = 16;
+/// The space that a restored member needs for its WAL.
+const WAL_BYTES: u64 = 128_000_000;
+
+/// A file on its way in.
+pub struct Upload {
+    /// The file's bytes.
+    pub chunks: BoxStream<'static, io::Result<Bytes>>,
+    /// The file's size, if it is known.
+    pub size: Option<u64>,
+    /// The sizes that it must not exceed.
+    pub limits: Limits,
+    /// Where a plain copy of the snapshot is written, so that the restore need not download it. The caller removes it.
+    pub plain: PathBuf,
+    /// How many members will be restored on the file system of `plain`.
+    pub local_members: u8,
+}
+
+/// A snapshot whose data is stored. It is not listed until it is [published](Repository::publish).
+#[derive(Debug)]
+pub struct Received {
+    /// The snapshot's contents.
+    pub summary: Summary,
+    compressed_bytes: u64,
+    stored_bytes: u64,
+    started_at: Timestamp,
+}
+
+/// Why an upload was not stored.
+#[derive(Debug, thiserror::Error)]
+pub enum ImportError {
+    /// The file cannot be used, or did not arrive.
+    #[error(transparent)]
+    File(snapshot_file::Error),
+    /// The storage or the local disk failed.
+    #[error(transparent)]
+    Storage(#[from] Error),
+}
+
+impl Repository {
+    /// Unpacks, verifies, compresses and encrypts an upload. After an error, call [`discard`](Self::discard).
+    pub async fn receive(
+        &self,
+        key: &BackupKey,
+        instance: &InstanceId,
+        id: &SnapshotId,
+        upload: Upload,
+    ) -> Result<Received, ImportError> {
+        let Upload { mut chunks, size, limits, plain, local_members } = upload;
+        let started_at = self.clock.now();
+        let writing_plain = || Error::io("write the imported snapshot");
+        let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&plain).map_err(writing_plain())?;
+        let mut object = self.store.create(&Part::Data.of(instance, id)).await?;
+
+        let (to_unpack, queue) = mpsc::channel(CHUNKS);
+        let (to_seal, batches) = mpsc::channel(BATCHES);
+        let (to_write, parts) = mpsc::channel(BATCHES);
+        let (sealed, mut pieces) = mpsc::channel::<Bytes>(PIECES);
+        let unpacking = Pace::Background.run("import-unpack", move || {
+            let input = Chunks { queue, current: Bytes::new() };
+            snapshot_file::read(input, size, limits, &mut Fork { to_seal, to_write, plain, local_members })
+        })?;
+        let subject = Subject { key: key.clone(), instance: instance.clone(), id: id.clone() };
+        let entropy = Arc::clone(&self.entropy);
+        let sealing =
+            Pace::Background.run("import-seal", move || pipeline::seal(&subject, batches, &sealed, &*entropy))?;
+        let writing = Pace::Background.run("import-write", move || write_plain(parts, file))?;
+
+        let feed = async move {
+            loop {
+                let chunk = tokio::select! {
+                    chunk = chunks.next() => chunk,
+                    // The file was refused, so its rest is not awaited.
+                    () = to_unpack.closed() => None,
+                };
+                let Some(chunk) = chunk else { return Ok(()) };
+                if to_unpack.send(chunk).await.is_err() {
+                    return Ok(());
+                }
+            }
+        };
+        let save = async {
+            let mut stored_bytes = 0;
+            while let Some(piece) = pieces.recv().await {
+                stored_bytes += piece.len() as u64;
+                object.write(piece).await?;
+            }
+            Ok::<_, Error>(stored_bytes)
+        };
+        let stored = tokio::try_join!(feed, save);
+        drop(pieces);
+        let (unpacked, sealed, written) = tokio::join!(unpacking, sealing, writing);
+        // A failed stage stops the stages before it, so the last stage's error is the cause.
+        let outcome = || {
+            let ((), stored_bytes) = stored?;
+            written.map_err(gone)?.map_err(writing_plain())?;
+            let compressed_bytes = sealed.map_err(gone)?.map_err(Error::io("compress and encrypt a snapshot"))?;
+            let summary = unpacked.map_err(gone)?.map_err(|error| match error {
+                snapshot_file::Error::Output(error) => ImportError::Storage(writing_plain()(error)),
+                error => ImportError::File(error),
+            })?;
+            Ok(Received { summary, compressed_bytes, stored_bytes, started_at })
+        };
+        match outcome() {
+            Ok(received) => Ok(object.finish().await.map(|()| received)?),
+            Err(error) => {
+                object.abort().await;
+                Err(error)
+            }
+        }
+    }
+
+    /// Writes the manifest of a received snapshot, which makes it an ordinary one.
+    pub async fn publish(&self, key: &BackupKey, about: About, received: Received) -> Result<Manifest> {
+        let Received { summary, compressed_bytes, stored_bytes, started_at } = received;
+        let (contents, finished_at) = (Contents::from(summary.info), self.clock.now());
+        let manifest =
+            Manifest { format: FORMAT, about, contents, compressed_bytes, stored_bytes, started_at, finished_at };
+        let (instance, id) = (&manifest.about.instance, &manifest.about.id);
+        let bytes = manifest::seal(key, Purpose::Manifest, instance, id, &manifest);
+        self.put(&Part::Manifest.of(instance, id), bytes).await?;
+        Ok(manifest)
+    }
+
+    /// Removes what an unfinished import left in the storage.
+    ///
+    /// Removes nothing if the instance has a restore test or another snapshot there. The import then did finish, and the
+    /// caller's records are from an older copy of the store.
+    pub async fn discard(&self, instance: &InstanceId, id: &SnapshotId) -> Result<()> {
+        let is_tested = self.ids(Part::RestoreTest, instance).await?.next().is_some();
+        if is_tested || self.ids(Part::Manifest, instance).await?.any(|(other, _)| other != *id) {
+            return Ok(());
+        }
+        self.abort_uploads(instance, id).await;
+        self.store.sweep(&format!("{instance}/"), Timestamp::MAX).await?;
+        self.delete(instance, id).await
+    }
+}
+
+/// Reads the chunks that the asynchronous side receives.
+struct Chunks {
+    queue: mpsc::Receiver<io::Result<Bytes>>,
+    current: Bytes,
+}
+
+impl Read for Chunks {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.current.is_empty() {
+            let Some(chunk) = self.queue.blocking_recv() else { return Ok(0) };
+            self.current = chunk?;
+        }
+        let part = self.current.split_to(buffer.len().min(self.current.len()));
+        buffer[..part.len()].copy_from_slice(&part);
+        Ok(part.len())
+    }
+}
+
+/// Gives each part of the snapshot to both threads that write it.
+struct Fork {
+    to_seal: mpsc::Sender<Vec<Bytes>>,
+    to_write: mpsc::Sender<Bytes>,
+    plain: PathBuf,
+    local_members: u8,
+}
+
+impl Sink for Fork {
+    fn begin(&mut self, bytes: u64) -> io::Result<()> {
+        let needed = bytes + u64::from(self.local_members) * (bytes + WAL_BYTES);
+        require_room(self.plain.parent().unwrap_or(&self.plain), needed)
+    }
+
+    fn write(&mut self, part: Vec<u8>) -> io::Result<()> {
+        let part = Bytes::from(part);
+        let is_taken =
+            self.to_write.blocking_send(part.clone()).is_ok() && self.to_seal.blocking_send(vec![part]).is_ok();
+        if is_taken { Ok(()) } else { Err(io::Error::other("a writer stopped")) }
+    }
+}
+
+fn write_plain(mut parts: mpsc::Receiver<Bytes>, mut file: File) -> io::Result<()> {
+    while let Some(part) = parts.blocking_recv() {
+        part.chunks(WRITE).try_for_each(|piece| file.write_all(piece))?;
+    }
+    Ok(())
+}

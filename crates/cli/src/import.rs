@@ -1,0 +1,158 @@
+//! `cetcd snapshot import`: creates an instance from a snapshot of another etcd cluster.
+
+use std::{
+    fs::{File, Metadata},
+    io::{self, Read},
+    os::fd::AsFd,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result};
+use base64::{Engine, engine::general_purpose::STANDARD};
+use cetcd_api::{actions::ImportEtcdSnapshotRequest, structures::EtcdRestoreTarget};
+use cetcd_etcd::snapshot_file::database_in;
+use indicatif::{ProgressBar, ProgressStyle};
+
+use super::{
+    Global, change,
+    client::Client,
+    output::{Format, inform, say, set_outcome, size},
+    snapshot::{backup_overview, show},
+    stored,
+};
+
+/// How much of the file the first request carries, so that the service can refuse it before the upload.
+const START_BYTES: u64 = 12_288;
+const CHUNK_BYTES: u64 = 512 << 10;
+
+/// Imports a snapshot.
+#[derive(Debug, clap::Args)]
+pub struct Import {
+    /// A snapshot, a copy of member/snap/db, a data directory, or a gzip, zip or tar file of one. Use - for standard input
+    file: PathBuf,
+    /// Name of the new instance
+    #[arg(long, value_name = "NAME", value_parser = super::arguments::trimmed)]
+    new: String,
+    /// Number of members [default: 3]
+    #[arg(long)]
+    size: Option<u64>,
+    /// etcd version, in the source's minor version or the next one [default: the newest patch of the source's]
+    #[arg(long)]
+    version: Option<String>,
+    /// Disk size of each member in GB. The database may use half of it, up to 8 GiB [default: 20]
+    #[arg(long, value_name = "GB")]
+    disk_size: Option<u64>,
+    /// VPC of the new instance [default: the region's first VPC]
+    #[arg(long)]
+    vpc: Option<String>,
+    /// Subnet for the members (repeatable). The endpoint uses the first subnet
+    #[arg(long = "subnet")]
+    subnets: Vec<String>,
+    #[command(flatten)]
+    wait: change::Wait,
+}
+
+/// The file that is uploaded.
+struct Source {
+    file: File,
+    /// The state of a regular file when it was opened. A pipe has none.
+    opened: Option<Metadata>,
+    read_bytes: u64,
+}
+
+impl Source {
+    fn open(path: &Path) -> Result<Self> {
+        let file = if path == Path::new("-") {
+            File::from(io::stdin().as_fd().try_clone_to_owned()?)
+        } else if path.is_dir() {
+            File::open(
+                database_in(path).context("it is not an etcd data directory, because it has no member/snap/db")?,
+            )?
+        } else {
+            File::open(path)?
+        };
+        Ok(Self { opened: Some(file.metadata()?).filter(Metadata::is_file), file, read_bytes: 0 })
+    }
+
+    fn size(&self) -> Option<u64> {
+        self.opened.as_ref().map(Metadata::len)
+    }
+
+    /// Reads up to `bytes`. Fails if the file has changed, so that the service never gets the end of a torn copy.
+    fn read(&mut self, bytes: u64) -> io::Result<Vec<u8>> {
+        let mut chunk = Vec::with_capacity(usize::try_from(bytes).unwrap_or(0));
+        self.read_bytes += (&self.file).take(bytes).read_to_end(&mut chunk)? as u64;
+        if let Some(opened) = self.opened.as_ref().filter(|_| !chunk.is_empty()) {
+            let now = self.file.metadata()?;
+            if now.len() != opened.len() || now.modified()? != opened.modified()? {
+                return Err(io::Error::other(
+                    "it changed while it was being read. Stop the etcd that uses it, or run `etcdctl snapshot save`",
+                ));
+            }
+        }
+        Ok(chunk)
+    }
+}
+
+/// Uploads the file, and waits until the instance runs.
+pub fn run(global: &Global, import: &Import) -> Result<()> {
+    let unreadable = || format!("cannot import {}", import.file.display());
+    let mut source = Source::open(&import.file).with_context(unreadable)?;
+    let start = source.read(START_BYTES).with_context(unreadable)?;
+    // A pipe that has already ended has a known size too.
+    let file_size = source.size().or((source.read_bytes < START_BYTES).then_some(source.read_bytes));
+    let client = Client::open(global)?;
+    super::confirm::name_reuse(&client, &import.new, None)?;
+    let new_instance = EtcdRestoreTarget {
+        name: import.new.clone(),
+        size: import.size,
+        etcd_version: import.version.clone(),
+        disk_size: import.disk_size,
+        vpc_id: import.vpc.clone(),
+        service_subnet_id: import.subnets.first().cloned(),
+        subnet_ids: (!import.subnets.is_empty()).then(|| import.subnets.clone()),
+        ..Default::default()
+    };
+    let request = ImportEtcdSnapshotRequest { new_instance, file_size, file_start: Some(STANDARD.encode(&start)) };
+    let ticket = client.api().call(&request)?;
+
+    let bar = file_size.map_or_else(counter, stored::bar);
+    inform!(
+        "Uploading {}{}",
+        import.file.display(),
+        file_size.map(|all| format!(" ({})", size(all))).unwrap_or_default()
+    );
+    let mut failure = None;
+    let rest = std::iter::from_fn(|| {
+        source.read(CHUNK_BYTES).map_err(|error| failure = Some(error)).ok().filter(|chunk| !chunk.is_empty())
+    });
+    let chunks = std::iter::once(start).chain(rest).inspect(|chunk| bar.inc(chunk.len() as u64));
+    let uploaded = client.api().upload(&ticket, file_size, chunks);
+    bar.finish_and_clear();
+    if let Some(failure) = failure.filter(|_| uploaded.is_err()) {
+        return Err(failure).with_context(unreadable);
+    }
+    let uploaded = uploaded?;
+    let (id, imported) =
+        uploaded.instance_id.as_ref().zip(uploaded.imported.as_ref()).context("the service created no instance")?;
+    let (bytes, revision, version) = (size(imported.size), imported.revision, &imported.etcd_version);
+    inform!("{id}: imported {bytes} at revision {revision}. Starting etcd {version}");
+    for warning in &imported.warnings {
+        inform!("warning: {}", warning.message);
+    }
+
+    change::wait_with_bar(&client, id, &import.wait, &change::Before::default(), &stored::bar(0), |bar| {
+        if let Some(transfer) = &backup_overview(&client, id)?.restoring {
+            show(bar, transfer.transferred_bytes, transfer.expected_bytes);
+        }
+        Ok(())
+    })?;
+    set_outcome(uploaded.json().clone());
+    if global.output == Format::Table { say!("{id}") } else { Ok(()) }
+}
+
+/// Shows the progress of an upload of unknown size.
+fn counter() -> ProgressBar {
+    let style = ProgressStyle::with_template("  {bytes}, {binary_bytes_per_sec}");
+    ProgressBar::no_length().with_style(style.unwrap_or_else(|_| ProgressStyle::default_spinner()))
+}

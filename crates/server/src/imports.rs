@@ -1,0 +1,91 @@
+//! Connects the API's imports to backup storage.
+
+use std::{sync::Arc, time::Duration};
+
+use async_trait::async_trait;
+use cetcd_backup::{ImportError, Upload};
+use cetcd_controller::backups::{BackupError, StoredBackups, StoredUpload};
+use cetcd_core::{
+    EtcdVersion,
+    backup::{Outline, Snapshot},
+    epoch::Leadership,
+};
+use cetcd_etcd::snapshot_file::Summary;
+use cetcd_service::{ImportFailure, ImportStorage, IncomingSnapshot, PublishedSnapshot, ReceivedSnapshot};
+use cetcd_store::imports::Import;
+
+/// How long the plain copy of an upload waits for its restore. If another replica leads, the restore never takes it.
+const PLAIN_COPY_LIFE: Duration = Duration::from_secs(120);
+
+/// Backup storage as imports write to it.
+pub struct ForImports {
+    /// The storage.
+    pub backups: Arc<StoredBackups>,
+    /// Whether process members run on this host and not under an agent.
+    pub hosts_members: bool,
+    /// Set if backups are stored in this data directory, where no other leader could read the snapshot.
+    pub must_lead: Option<Arc<dyn Leadership>>,
+}
+
+struct Received {
+    backups: Arc<StoredBackups>,
+    upload: StoredUpload,
+}
+
+fn storage_failure(error: BackupError) -> ImportFailure {
+    // Unlike a backup, an import is not retried.
+    ImportFailure::Storage(error.reason.trim_end_matches("; the operation will be retried").to_owned())
+}
+
+#[async_trait]
+impl ImportStorage for ForImports {
+    async fn receive(
+        &self,
+        import: &Import,
+        incoming: IncomingSnapshot,
+    ) -> Result<Box<dyn ReceivedSnapshot>, ImportFailure> {
+        if self.must_lead.as_ref().is_some_and(|leadership| leadership.epoch().is_none()) {
+            let reason = "this replica is not the leader, and `backup.url` names no storage that the replicas share";
+            return Err(ImportFailure::Storage(reason.to_owned()));
+        }
+        let IncomingSnapshot { file, limits, process_members } = incoming;
+        let local_members = if self.hosts_members { process_members } else { 0 };
+        let upload = |plain| Upload { chunks: file.chunks, size: file.size, limits, plain, local_members };
+        match self.backups.receive_import(import, upload).await.map_err(storage_failure)? {
+            Ok(upload) => Ok(Box::new(Received { backups: Arc::clone(&self.backups), upload })),
+            Err(ImportError::File(error)) => Err(ImportFailure::File(error)),
+            Err(ImportError::Storage(cetcd_backup::Error::Full { reason, .. })) => Err(ImportFailure::Full(reason)),
+            Err(ImportError::Storage(error)) => Err(storage_failure(error.into())),
+        }
+    }
+
+    async fn discard(&self, import: &Import) -> Result<(), ImportFailure> {
+        self.backups.discard_import(import).await.map_err(storage_failure)
+    }
+}
+
+#[async_trait]
+impl ReceivedSnapshot for Received {
+    fn summary(&self) -> &Summary {
+        &self.upload.received.summary
+    }
+
+    async fn publish(
+        self: Box<Self>,
+        snapshot: &Snapshot,
+        version: &EtcdVersion,
+        outline: &Outline,
+    ) -> Result<PublishedSnapshot, ImportFailure> {
+        let Self { backups, upload } = *self;
+        let published = backups.publish_import(upload, snapshot, version, outline).await;
+        let (taken, put_key) = published.map_err(storage_failure)?;
+        let object = snapshot.object.clone();
+        tokio::spawn(async move {
+            tokio::time::sleep(PLAIN_COPY_LIFE).await;
+            if let Err(error) = backups.drop_uploaded(&object).await {
+                tracing::warn!(%error, "cannot remove the plain copy of an imported snapshot");
+            }
+        });
+        Ok(PublishedSnapshot { contents: taken.contents, location: taken.location, put_key })
+    }
+}

@@ -1,0 +1,224 @@
+//! The errors and warnings of an import.
+
+use cetcd_api::{Code, Error, Language, structures::EtcdImportWarning};
+use cetcd_core::{
+    EtcdVersion,
+    instance::{LARGEST_QUOTA, Spec},
+};
+use cetcd_etcd::snapshot_file::{Error as FileError, Summary};
+
+use super::uploads::{ImportFailure, MAX_UPLOADS, MAX_UPLOADS_OF_ACCOUNT};
+
+/// From this share of the quota on, the database is reported as nearly full.
+const NEAR_QUOTA_PERCENT: u64 = 80;
+
+fn refused(english: impl Into<String>, chinese: impl Into<String>) -> Error {
+    Error::new(Code::InvalidParameterValue, english, chinese)
+}
+
+pub(super) fn failure(failure: ImportFailure) -> Error {
+    match failure {
+        ImportFailure::File(error) => file(&error),
+        ImportFailure::Full(reason) => Error::new(
+            Code::ResourceInsufficient,
+            format!("There is not enough space for the import: {reason}. Free some space, then import the file again."),
+            format!("空间不足，无法导入：{reason}。请释放空间后重新导入。"),
+        ),
+        ImportFailure::Storage(reason) => Error::new(
+            Code::ResourceUnavailable,
+            format!("The snapshot could not be stored: {reason}. Fix the backup storage, then import the file again."),
+            format!("无法保存快照：{reason}。请修复备份存储后重新导入。"),
+        ),
+    }
+}
+
+pub(super) fn file(error: &FileError) -> Error {
+    let (create, create_zh) =
+        ("Create a snapshot with `etcdctl snapshot save`.", "请使用 `etcdctl snapshot save` 创建快照。");
+    let (again, again_zh) = ("Copy it again, or take a new snapshot.", "请重新复制该文件，或重新创建快照。");
+    let (unpack, unpack_zh) = ("Unpack it, and import the snapshot itself.", "请先解包，再导入其中的快照。");
+    match error {
+        FileError::Empty => refused(format!("The file is empty. {create}"), format!("文件为空。{create_zh}")),
+        FileError::Foreign => refused(
+            format!("The file is not an etcd snapshot, or a gzip, zip or tar file that contains one. {create}"),
+            format!("该文件既不是 etcd 快照，也不是包含快照的 gzip、zip 或 tar 文件。{create_zh}"),
+        ),
+        FileError::NotEtcd => refused(
+            format!("The file is a bbolt database, but not one of etcd. {create}"),
+            format!("该文件是 bbolt 数据库，但不是 etcd 的数据库。{create_zh}"),
+        ),
+        FileError::Unsupported(what) => refused(
+            format!("The file uses {what}, which is not supported. {unpack}"),
+            format!("不支持该文件的压缩或打包方式（{what}）。{unpack_zh}"),
+        ),
+        FileError::NoDatabase => refused(
+            "The archive contains no etcd database. It must contain a snapshot or `member/snap/db`.",
+            "压缩包中没有 etcd 数据库，其中必须包含快照或 `member/snap/db`。",
+        ),
+        FileError::SeveralDatabases => refused(
+            format!("The archive contains more than one database. {unpack}"),
+            format!("压缩包中有多个数据库。{unpack_zh}"),
+        ),
+        FileError::Truncated => refused(format!("The file is truncated. {again}"), format!("文件不完整。{again_zh}")),
+        FileError::Damaged(reason) => {
+            refused(format!("The file is damaged: {reason}. {again}"), format!("文件已损坏：{reason}。{again_zh}"))
+        }
+        FileError::DatabaseTooLarge(LARGEST_QUOTA) => refused(
+            "The database is larger than the limit of 8 GiB. Compact and defragment the source, then take a new snapshot.",
+            "数据库超过 8 GiB 的上限。请先对源集群进行压缩和碎片整理，再重新创建快照。",
+        ),
+        FileError::DatabaseTooLarge(quota) => {
+            let megabytes = quota / 1_000_000;
+            refused(
+                format!(
+                    "The database is larger than the new instance's quota of {megabytes} MB, which is half of its disk. Raise or omit `NewInstance.DiskSize` (`--disk-size`)."
+                ),
+                format!(
+                    "数据库超过新实例 {megabytes} MB 的配额（磁盘容量的一半）。请调大或省略 `NewInstance.DiskSize`（`--disk-size`）。"
+                ),
+            )
+        }
+        FileError::FileTooLarge(limit) => {
+            let gibibytes = limit >> 30;
+            refused(
+                format!("The file or its unpacked content is larger than the limit of {gibibytes} GiB. {create}"),
+                format!("文件或其解包后的内容超过 {gibibytes} GiB 的上限。{create_zh}"),
+            )
+        }
+        FileError::Input(reason) => Error::new(
+            Code::InvalidRequest,
+            format!("The upload was interrupted: {reason}. Import the file again."),
+            format!("上传中断：{reason}。请重新导入。"),
+        ),
+        FileError::Output(reason) => failure(ImportFailure::Storage(reason.to_string())),
+    }
+}
+
+pub(super) fn not_base64() -> Error {
+    refused("The parameter `FileStart` must be in Base64.", "参数 `FileStart` 必须是 Base64 编码。")
+}
+
+pub(super) fn invalid_ticket() -> Error {
+    Error::new(
+        Code::AuthFailureTokenFailure,
+        "The upload ticket is invalid, expired or already used. Request a new one with ImportEtcdSnapshot.",
+        "上传凭证无效、已过期或已被使用。请通过 ImportEtcdSnapshot 重新获取。",
+    )
+}
+
+pub(super) fn access_ended() -> Error {
+    Error::new(
+        Code::AuthFailureTokenFailure,
+        "The key pair that requested the upload ticket is no longer valid, or its token is missing from the X-TC-Token header. Import the file again with a valid key pair.",
+        "申请上传凭证的密钥对已失效，或 X-TC-Token 请求头中缺少其令牌。请使用有效的密钥对重新导入。",
+    )
+}
+
+pub(super) fn too_many_uploads() -> Error {
+    Error::new(
+        Code::ResourceInUse,
+        format!(
+            "Too many imports are running. The limit is {MAX_UPLOADS} at a time, and {MAX_UPLOADS_OF_ACCOUNT} for each account. Try again when one has finished."
+        ),
+        format!(
+            "正在进行的导入过多：最多同时进行 {MAX_UPLOADS} 个，每个账号最多 {MAX_UPLOADS_OF_ACCOUNT} 个。请在其他导入完成后重试。"
+        ),
+    )
+}
+
+pub(super) fn unknown_version() -> Error {
+    refused(
+        "The file does not record its etcd version. Set `NewInstance.EtcdVersion` (`--version`) to a version with the source's minor version.",
+        "文件中没有记录 etcd 版本。请将 `NewInstance.EtcdVersion`（`--version`）设为与源集群次版本相同的版本。",
+    )
+}
+
+pub(super) fn unsupported_version(major: u16, minor: u16) -> Error {
+    refused(
+        format!("The file was written by etcd {major}.{minor}. Only snapshots of etcd 3.3 to 3.7 can be imported."),
+        format!("该文件由 etcd {major}.{minor} 生成，只能导入 etcd 3.3 至 3.7 的快照。"),
+    )
+}
+
+pub(super) fn wrong_version(major: u16, minor: u16, requested: &EtcdVersion) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The file was written by etcd {major}.{minor} and cannot be restored with {requested}. Use the same minor version or the next one."
+        ),
+        format!("该文件由 etcd {major}.{minor} 生成，只能以相同或下一个次版本恢复，不能使用 {requested}。"),
+    )
+}
+
+pub(super) fn no_version(source: Option<(u16, u16)>) -> Error {
+    let source = source.map(|(major, minor)| format!(" {major}.{minor}")).unwrap_or_default();
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The server offers no version that can restore a snapshot of etcd{source}. Run `cetcd versions import BUNDLE` on the server, or add an image to the Helm chart."
+        ),
+        format!(
+            "服务器没有可恢复 etcd{source} 快照的版本。请在服务器上运行 `cetcd versions import BUNDLE`，或在 Helm chart 中添加镜像。"
+        ),
+    )
+}
+
+/// The warnings for a snapshot that was imported into an instance with this desired state.
+pub(super) fn warnings(summary: &Summary, spec: &Spec, language: Language) -> Vec<EtcdImportWarning> {
+    let mut all = Vec::new();
+    let mut warn = |code: &str, english: &str, chinese: &str| {
+        let message = if language == Language::Zh { chinese } else { english };
+        all.push(EtcdImportWarning { code: code.to_owned(), message: message.to_owned() });
+    };
+    let version = &spec.cluster.version;
+    if !summary.had_checksum {
+        warn(
+            "MayLackLastWrites",
+            "The file is a copy of a member's database. It may lack the last writes, because the WAL is not replayed, and it has no checksum. If the source still runs, prefer `etcdctl snapshot save`.",
+            "该文件是成员数据库的副本：由于不会重放 WAL，它可能缺少最后的写入，并且没有校验和。如果源集群仍在运行，建议使用 `etcdctl snapshot save`。",
+        );
+    }
+    if !summary.alarms.is_empty() {
+        let alarms = summary.alarms.iter().copied().collect::<Vec<_>>().join(", ");
+        let (advice, advice_zh) = if summary.alarms.contains("CORRUPT") {
+            (" The source's members had different data, so check the keys.", "源集群各成员的数据不一致，请检查键值。")
+        } else {
+            ("", "")
+        };
+        warn(
+            "Alarms",
+            &format!("The source had active alarms: {alarms}. They are cleared in the new instance.{advice}"),
+            &format!("源集群存在未解除的告警：{alarms}。新实例会清除这些告警。{advice_zh}"),
+        );
+    }
+    if summary.auth_enabled {
+        warn(
+            "AuthEnabled",
+            "Authentication is on in the snapshot, and stays on. Users, roles and passwords are kept. cetcd connects as root with a client certificate, and does not need root's password.",
+            "快照中已开启认证，新实例将保持开启，用户、角色和密码均会保留。cetcd 使用客户端证书以 root 身份连接，不需要 root 的密码。",
+        );
+    }
+    if let Some((major, minor)) = summary.version.filter(|(_, minor)| *minor != version.minor) {
+        warn(
+            "NewerMinorVersion",
+            &format!("The source ran etcd {major}.{minor}, and the new instance runs {version}."),
+            &format!("源集群运行的是 etcd {major}.{minor}，新实例运行 {version}。"),
+        );
+    }
+    if matches!((version.minor, version.patch), (3, _) | (4, ..27) | (5, ..10)) {
+        warn(
+            "RevisionNotBumped",
+            &format!("etcd {version} cannot bump the revision in a restore. Restart the clients that watch keys."),
+            &format!("etcd {version} 无法在恢复时提升修订版本号，请重启正在监听键的客户端。"),
+        );
+    }
+    let percent = summary.info.bytes * 100 / spec.quota_bytes().max(1);
+    if percent >= NEAR_QUOTA_PERCENT {
+        warn(
+            "NearQuota",
+            &format!("The database uses {percent}% of the instance's quota. Compact and defragment it soon."),
+            &format!("数据库已占用实例配额的 {percent}%，请尽快进行压缩和碎片整理。"),
+        );
+    }
+    all
+}
