@@ -230,6 +230,20 @@ export interface EtcdHealthSummary {
   Hibernation?: string | null
 }
 
+export interface EtcdImport {
+  SnapshotName: string
+  SourceVersion?: string | null
+  EtcdVersion: string
+  Revision: number
+  Size: number
+  Warnings: EtcdImportWarning[]
+}
+
+export interface EtcdImportWarning {
+  Code: string
+  Message: string
+}
+
 export interface EtcdKey {
   Key: string
   Encoded: string

@@ -109,6 +109,7 @@ macro_rules! for_each_action {
             GetUser,
             HibernateEtcdInstance,
             IssueEtcdCertificate,
+            ImportEtcdSnapshot,
             ListAccessKeys,
             ListAttachedGroupPolicies,
             ListAttachedRolePolicies,

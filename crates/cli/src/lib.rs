@@ -23,6 +23,7 @@ mod exit;
 mod follow;
 mod help;
 mod hibernate;
+mod import;
 mod instances;
 mod internet;
 mod keys;

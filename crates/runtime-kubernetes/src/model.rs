@@ -109,6 +109,8 @@ impl Model {
                 Verb::Patch(fields) | Verb::Grow(fields) => self.edit(object.kind(), object.name(), |found| {
                     fields.metadata().annotations.iter().flatten().for_each(|(key, value)| found.annotate(key, value));
                 }),
+                // Pod settings, node ports and quotas are not modelled.
+                Verb::Merge(_) | Verb::RetryResize(..) => {}
                 // This Kubernetes cannot resize a pod in place.
                 Verb::Resize(..) | Verb::Delete | Verb::ForceDelete => self.remove(object.kind(), object.name(), false),
             }

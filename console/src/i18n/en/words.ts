@@ -217,6 +217,7 @@ export const words = {
   'problem.other': 'The {type} check failed',
   'origin.before_hibernation': 'Before hibernation',
   'origin.before_restore': 'Before a restore',
+  'origin.import': 'Imported',
   'origin.before_upgrade': 'Before an upgrade',
   'origin.manual': 'Manual',
   'origin.policy': 'Scheduled',

@@ -7,6 +7,7 @@ mod ca;
 mod etcd_users;
 mod health;
 mod identity;
+mod import;
 mod inspect;
 mod instance;
 mod prometheus;
@@ -28,6 +29,7 @@ pub use identity::{
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,
     StrategyInfo, SubAccountInfo,
 };
+pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};

@@ -120,6 +120,8 @@ pub enum Origin {
     },
     /// The final backup of a hibernation.
     BeforeHibernation,
+    /// It was uploaded, and the instance was created from it. Only a request removes it.
+    Import,
 }
 
 /// How far a snapshot is.

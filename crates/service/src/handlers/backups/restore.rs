@@ -32,6 +32,16 @@ use crate::{
     },
 };
 
+/// The sources of a new instance's desired state, other than the request.
+pub(super) struct Origins {
+    /// A version that can read the snapshot.
+    pub version: EtcdVersion,
+    /// The snapshot's size.
+    pub bytes: u64,
+    /// The desired state of the instance that the snapshot was taken from.
+    pub like: Option<Spec>,
+}
+
 impl Handler<RestoreEtcdSnapshot> for Service {
     /// Of another account no snapshot is found unless it is shared, of another region than the request's none at all.
     async fn handle(
@@ -138,7 +148,7 @@ impl Service {
 
     /// The VPC, the members' subnets and the endpoint's subnet. Each is as requested, else as in the original if that fits
     /// the request and still exists, else the default of `cetcd create`.
-    fn network_of(
+    pub(super) fn network_of(
         &self,
         region: &str,
         target: &EtcdRestoreTarget,
@@ -165,6 +175,23 @@ impl Service {
         Ok((vpc_id, subnets, service))
     }
 
+    /// The context in the new instance's region. Fails if the caller may not create an instance there.
+    pub(super) fn destination(&self, context: &Context, target: &EtcdRestoreTarget) -> Result<Context, Error> {
+        let region = region_of(target, context);
+        if !self.regions.iter().any(|known| known == region) {
+            return Err(Error::wrong_value(region, "NewInstance.Region").expected_one_of(self.regions.as_slice()));
+        }
+        let there = Context { region: region.into(), ..context.clone() };
+        there.require(&there.instance("*"))?;
+        there.require_effect(Effect::CREATES_INSTANCE, &there.instance("*"))?;
+        Ok(there)
+    }
+
+    pub(super) fn requested_version(&self, target: &EtcdRestoreTarget) -> Result<Option<EtcdVersion>, Error> {
+        let text = target.etcd_version.as_deref().filter(|text| !text.is_empty());
+        text.map(|text| parameters::version(text, &self.offered())).transpose()
+    }
+
     async fn restore_to_new(
         &self,
         context: &Context,
@@ -173,19 +200,18 @@ impl Service {
         restore: Restore,
         client_ca: Option<RequestedCa>,
     ) -> Result<InstanceId, Error> {
-        let region = region_of(target, context);
-        if !self.regions.iter().any(|known| known == region) {
-            return Err(Error::wrong_value(region, "NewInstance.Region").expected_one_of(self.regions.as_slice()));
-        }
-        let there = Context { region: region.into(), ..context.clone() };
-        there.require(&there.instance("*"))?;
-        there.require_effect(Effect::CREATES_INSTANCE, &there.instance("*"))?;
+        let there = self.destination(context, target)?;
         let like = self.original(context, &restore.source, contents);
-        let spec = self.spec_of(&there, target, contents, like, restore)?;
+        let inherited =
+            || like.as_ref().map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone());
+        let version = self.requested_version(target)?.unwrap_or_else(inherited);
+        check_version(contents, &version)?;
+        let spec = self.spec_of(&there, target, Origins { version, bytes: contents.bytes, like }, Some(restore))?;
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
         let like = spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
         let like = like.unwrap_or_default();
-        let in_pods = self.networks.vpc(region, &spec.cluster.vpc_id).is_some_and(|vpc| vpc.on_kubernetes().is_some());
+        let in_pods =
+            self.networks.vpc(&there.region, &spec.cluster.vpc_id).is_some_and(|vpc| vpc.on_kubernetes().is_some());
         let can_scrape = in_pods || self.pods_only_prometheus(&spec).is_none();
         let watch = if can_scrape && self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
         let wanted = Wanted { spec, backup_password: None, watch, client_ca };
@@ -193,21 +219,15 @@ impl Service {
     }
 
     /// The desired state of the new instance: as requested, else as in the original, else the default.
-    fn spec_of(
+    pub(super) fn spec_of(
         &self,
         there: &Context,
         target: &EtcdRestoreTarget,
-        contents: &Contents,
-        like: Option<Spec>,
-        restore: Restore,
+        Origins { version, bytes, like }: Origins,
+        restore: Option<Restore>,
     ) -> Result<Spec, Error> {
         let like = like.as_ref();
         let (vpc_id, subnet_ids, service_subnet_id) = self.network_of(&there.region, target, like)?;
-        let version = match target.etcd_version.as_deref().filter(|text| !text.is_empty()) {
-            Some(text) => parameters::version(text, &self.offered())?,
-            None => like.map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone()),
-        };
-        check_version(contents, &version)?;
         let size = match (target.size, like) {
             (Some(size), _) => parameters::size(size, "NewInstance.Size")?,
             (None, Some(spec)) => spec.cluster.size,
@@ -222,8 +242,8 @@ impl Service {
             base.cluster.pod_settings = cetcd_core::pods::PodSettings::default();
         }
         // A database that is full is a little larger than its quota, and no storage is large enough for it.
-        if base.quota_bytes() < contents.bytes.min(LARGEST_QUOTA) {
-            return Err(too_small(base.cluster.disk_size_gb, contents.bytes));
+        if base.quota_bytes() < bytes.min(LARGEST_QUOTA) {
+            return Err(too_small(base.cluster.disk_size_gb, bytes));
         }
         Ok(Spec {
             meta: Meta {
@@ -249,7 +269,7 @@ impl Service {
                 internet: None,
                 ..base.cluster
             },
-            requests: Requests { restore: Some(restore), ..Requests::default() },
+            requests: Requests { restore, ..Requests::default() },
             hosting: base.hosting,
         })
     }
