@@ -6,6 +6,7 @@ pub(crate) mod job;
 mod maintenance;
 mod members;
 mod monitoring;
+mod objects;
 mod recovery;
 mod restore;
 mod staging;
@@ -120,6 +121,8 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::ApplyObjects => {
             Ok(objects()?.apply(Layout { instance, status, members: &subject.observed.members }).await?)
         }
+        Action::RequestEmergencyBackup => objects::request_backup(world, subject).await,
+        Action::RecordAddresses { addresses } => objects::record_addresses(world, subject, addresses).await,
         Action::InstallVersion
         | Action::TakeUpgradeSnapshot
         | Action::Compact

@@ -137,6 +137,9 @@ pub(crate) async fn observe(
     let objects = world.objects.as_ref();
     Ok(Observed {
         drift: objects.and_then(|objects| objects.drift(Layout { instance, status, members: &members })),
+        objects: objects
+            .map(|objects| objects.observe(Layout { instance, status, members: &members }))
+            .unwrap_or_default(),
         draining: objects.map(|objects| objects.draining()).unwrap_or_default(),
         credentials: complete && !status.members.is_empty(),
         issued: certificates.as_ref().map_or_else(Issued::default, |c| c.read.issued(instance, status)),

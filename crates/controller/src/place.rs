@@ -33,7 +33,13 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
         let found = world.members.place(&instance.id, ordinal, subnet, &taken).await?;
         taken.extend([found.client, found.peer]);
         reserved.extend([found.client, found.peer]);
-        let run = status.run_config(&instance.spec);
+        let mut run = status.run_config(&instance.spec);
+        // A move off a deleted claim must not begin an upgrade, or depend on its image.
+        if let Some(replaced) =
+            status.members.iter().find(|member| member.retired && status.restore_under_way(instance).is_none())
+        {
+            run.version = replaced.run.version.clone();
+        }
         next.members.push(MemberRecord::placed(ordinal, subnet.to_owned(), zone, run, [found.client, found.peer]));
         if world.objects.is_some() {
             // A claim that terminates, or a pod on a lost node, must not meet its successor.

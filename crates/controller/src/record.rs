@@ -8,6 +8,7 @@ use cetcd_core::{
     condition::{self, ConditionKind},
     event::{self, Event},
     health, membership,
+    objects::{self, ObjectsStatus},
     plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
     progress, quarantine,
     reason::Reason,
@@ -87,7 +88,10 @@ pub(crate) async fn record(
         let operation =
             status.value.operation.as_ref().filter(|progress| is_tidy && progress.generation == task.generation);
         let given_up = operation.and_then(|progress| progress.failure.as_ref());
-        if let Some(reason) = abandoned.map(|failed| &failed.reason).or(given_up) {
+        let spec = &instance.value.spec;
+        let grows = task.before.as_ref().is_some_and(|before| before.cluster.disk_size_gb < spec.cluster.disk_size_gb);
+        let too_small = Some(objects::why_not_expanded(spec, &next.objects)).filter(|why| grows && !why.is_empty());
+        if let Some(reason) = abandoned.map(|failed| &failed.reason).or(given_up).or(too_small.as_ref()) {
             task.fail(reason.clone(), now);
             txn = txn.when(Compare::mod_revision(records::task_key(&task), revision)).then(records::put_task(&task));
             changed = true;
@@ -131,6 +135,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     next.halt = halt::remaining(&findings.inputs).cloned();
     next.defragmenting = status.defragmenting.filter(|running| running.continues(observed, now));
     restore::note(&mut next, observed);
+    next.objects = ObjectsStatus::noted(&instance.spec, status, observed);
     next.strangers = membership::noted_strangers(status, observed, now);
     for record in &mut next.members {
         record.identity = membership::learned(status, observed, record);
@@ -195,7 +200,8 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     } else {
         condition::set(&mut next.conditions, ConditionKind::MembersRefreshed, false, outdated, now);
     }
-    for (kind, reason, grade) in health::exceptions(&findings.inputs) {
+    let of_objects = objects::exceptions(&findings.inputs, &next.objects);
+    for (kind, reason, grade) in health::exceptions(&findings.inputs).into_iter().chain(of_objects) {
         if !reason.is_empty() || next.conditions.iter().any(|condition| condition.kind == kind) {
             condition::set(&mut next.conditions, kind, reason.is_empty(), reason, now);
             condition::grade(&mut next.conditions, kind, Some(grade));

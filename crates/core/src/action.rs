@@ -3,7 +3,9 @@
 
 use std::net::SocketAddr;
 
-use crate::{EtcdVersion, certificates::Handover, internet::PublicRoute, reason::Reason, recovery::Survivor};
+use crate::{
+    EtcdVersion, certificates::Handover, internet::PublicRoute, objects::NewAddress, reason::Reason, recovery::Survivor,
+};
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,7 +113,7 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
-    /// Record that a member on an unreachable machine fills no place any more.
+    /// Record that a member on an unreachable machine or a deleted claim fills no place any more.
     RetireMember {
         /// Which.
         ordinal: u32,
@@ -123,6 +125,13 @@ pub enum Action {
     },
     /// Create, change and delete an orchestrator's objects, so that they are what the recorded members need.
     ApplyObjects,
+    /// Request a snapshot at once, because Kubernetes is about to destroy volumes.
+    RequestEmergencyBackup,
+    /// Record the addresses of Services that could not get their former ones back.
+    RecordAddresses {
+        /// The new addresses.
+        addresses: Vec<NewAddress>,
+    },
     /// Take a snapshot that the upgrade to the wanted version could be undone with.
     TakeUpgradeSnapshot,
     /// Compact to the current revision, since a member ran out of space.
@@ -306,6 +315,8 @@ impl Action {
             Self::RetireMember { .. } => "retire_member",
             Self::AbandonMember { .. } => "abandon_member",
             Self::ApplyObjects => "apply_objects",
+            Self::RequestEmergencyBackup => "request_emergency_backup",
+            Self::RecordAddresses { .. } => "record_addresses",
             Self::TakeUpgradeSnapshot => "take_upgrade_snapshot",
             Self::Compact => "compact",
             Self::Defragment { .. } => "defragment",

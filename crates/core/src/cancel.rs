@@ -37,7 +37,12 @@ pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) ->
             return Err(Refused::AuthIsInForce);
         }
     }
-    Ok(current.spec.reverted(before, task.kind))
+    let former_gb = before.cluster.disk_size_gb;
+    let mut spec = current.spec.reverted(before, task.kind);
+    if let Some(status) = status {
+        spec.cluster.disk_size_gb = former_gb.max(status.objects.smallest_disk_gb(&current.spec));
+    }
+    Ok(spec)
 }
 
 /// Withdraws a restore in place that is still being prepared. A new instance has no earlier state to return to.

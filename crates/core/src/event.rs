@@ -162,6 +162,10 @@ kinds! {
     PeerUrlPutBack,
     /// A member's data was quarantined so that it can rejoin as a new member.
     MemberReplaced,
+    /// A member is being replaced, because its volume claim was deleted.
+    MemberMoving,
+    /// A recreated Service has a new address.
+    AddressChanged,
     /// Quarantined data was deleted.
     QuarantineFreed,
     /// The initial members were started.

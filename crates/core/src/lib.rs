@@ -30,6 +30,7 @@ pub mod member;
 pub mod membership;
 pub mod network;
 pub mod next_step;
+pub mod objects;
 pub mod observed;
 pub mod operation;
 pub mod owner;

@@ -12,6 +12,7 @@ use crate::{
     job::Job,
     liveness::Liveness,
     membership::Identity,
+    objects::ObservedObjects,
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
 };
@@ -71,6 +72,8 @@ pub struct Observed {
     pub drift: Option<Drift>,
     /// Members whose node is being drained, or whose pod is being evicted.
     pub draining: Vec<u32>,
+    /// Deleted claims, changed addresses and the size of volumes.
+    pub objects: ObservedObjects,
 }
 
 /// Objects of an orchestrator that are missing, differ, or are not needed any more.

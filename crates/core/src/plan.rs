@@ -18,6 +18,7 @@ mod jobs;
 mod maintenance;
 mod membership;
 mod nodes;
+mod objects;
 mod peer_urls;
 mod recovery;
 mod requested;

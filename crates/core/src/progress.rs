@@ -125,7 +125,10 @@ pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<Task
 /// What the record alone says, where no task changes the instance.
 fn without_task(instance: &Instance, status: &Status) -> Phase {
     let holds = |kind| status.conditions.iter().any(|condition| condition.kind == kind && condition.holds);
-    if status.halted(instance).is_some() {
+    let is_losing_volumes = status.conditions.iter().any(|condition| {
+        !condition.holds && matches!(condition.kind, ConditionKind::ClaimsKept | ConditionKind::NamespaceKept)
+    });
+    if status.halted(instance).is_some() || is_losing_volumes {
         Phase::Abnormal
     } else if !restored(instance, status) {
         Phase::Restoring

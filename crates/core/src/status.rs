@@ -24,6 +24,7 @@ use crate::{
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
     membership::{Identity, Stranger},
+    objects::ObjectsStatus,
     operation::OperationProgress,
     quarantine::Quarantined,
     recovery::{QuorumState, Recovered},
@@ -58,6 +59,9 @@ pub struct Status {
     /// No new member has a lower ordinal. It is raised where something of a member that left may remain under its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_ordinal: Option<u32>,
+    /// The state of its Kubernetes objects.
+    #[serde(default, skip_serializing_if = "ObjectsStatus::is_empty")]
+    pub objects: ObjectsStatus,
     /// How far the last upgrade came.
     #[serde(flatten)]
     pub upgrade: UpgradeState,
@@ -203,7 +207,7 @@ pub struct MemberRecord {
     /// do not.
     #[serde(default)]
     pub metrics_socket: bool,
-    /// Its machine was unreachable for too long: it fills no place any more, even if it comes back.
+    /// Its machine was unreachable for too long, or its claim was deleted. It fills no place any more, even if it serves.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retired: bool,
     /// The Kubernetes node that it was last seen on.
@@ -402,7 +406,13 @@ impl Status {
 
     /// What every member is to run with by `spec`.
     pub fn run_config(&self, spec: &Spec) -> RunConfig {
-        RunConfig { version: self.version(spec).clone(), ..spec.run_config(self.rotation.trust) }
+        let mut run = RunConfig { version: self.version(spec).clone(), ..spec.run_config(self.rotation.trust) };
+        // The quota must not outgrow volumes that cannot be expanded.
+        if self.objects.refusal(spec).is_some() {
+            let in_use = self.members.iter().map(|member| member.run.quota_bytes).max();
+            run.quota_bytes = in_use.map_or(run.quota_bytes, |bytes| bytes.min(run.quota_bytes));
+        }
+        run
     }
 
     /// The record of member `ordinal`.

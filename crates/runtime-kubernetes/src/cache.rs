@@ -10,9 +10,11 @@ use std::{
 use cetcd_core::InstanceId;
 use cetcd_runtime::Error;
 use futures::StreamExt;
+use jiff::Timestamp;
+use k8s_openapi::{api::core::v1::Namespace, apimachinery::pkg::apis::meta::v1::Time};
 use kube::{
     Api,
-    api::DynamicObject,
+    api::{DynamicObject, ObjectMeta},
     runtime::watcher::{self, Event},
 };
 use tokio::sync::{broadcast, watch};
@@ -28,6 +30,10 @@ pub const KEPT: usize = 4096;
 const AGAIN: Duration = Duration::from_secs(2);
 /// The same for nodes, which the service may have no right to read.
 const NODES_AGAIN: Duration = Duration::from_secs(20);
+/// Between two reads of a namespace. Kubernetes starts to empty a deleted namespace after five seconds.
+const NAMESPACE_EVERY: Duration = Duration::from_secs(1);
+/// How long such a read may take.
+const NAMESPACE_WITHIN: Duration = Duration::from_secs(5);
 
 pub struct Cache {
     tables: Mutex<Tables>,
@@ -41,6 +47,8 @@ struct Tables {
     /// What was never listed, by namespace, and why: not seen is not absent.
     unlisted: BTreeMap<(String, Kind), String>,
     cordoned: BTreeSet<String>,
+    /// The namespaces that could be read. `None` if one does not exist.
+    namespaces: BTreeMap<String, Option<Object>>,
 }
 
 impl Cache {
@@ -54,10 +62,18 @@ impl Cache {
     /// The objects of an instance.
     pub fn of(&self, namespace: &str, id: &InstanceId) -> Result<Present, Error> {
         let tables = lock(&self.tables);
+        let known = tables.namespaces.get(namespace);
+        if known == Some(&None) {
+            return Ok(in_missing_namespace(namespace));
+        }
         if let Some(((_, kind), why)) = tables.unlisted.iter().find(|((of, _), _)| of == namespace) {
             return Err(failed(format!("list each {kind:?} in the namespace {namespace}"), why));
         }
-        Ok(tables.instances.get(&(namespace.to_owned(), id.clone())).cloned().unwrap_or_default())
+        let mut present = tables.instances.get(&(namespace.to_owned(), id.clone())).cloned().unwrap_or_default();
+        if let Some(Some(namespace)) = known {
+            present.insert(namespace.clone());
+        }
+        Ok(present)
     }
 
     pub fn is_listed(&self) -> bool {
@@ -74,6 +90,32 @@ impl Cache {
         let mut updated = self.updated.subscribe();
         // The caller goes on with what there is.
         let _ = tokio::time::timeout(longest, async { while !holds() && updated.changed().await.is_ok() {} }).await;
+    }
+
+    /// Follows a namespace by polling, because a Role can allow reading its own namespace but not watching it. Never returns.
+    pub async fn follow_namespace(self: Arc<Self>, api: Api<DynamicObject>, name: String) {
+        let mut was_forbidden = false;
+        loop {
+            let read = tokio::time::timeout(NAMESPACE_WITHIN, api.get_opt(&name)).await;
+            let is_forbidden = matches!(&read, Ok(Err(kube::Error::Api(status))) if status.code == 403);
+            if is_forbidden && !was_forbidden {
+                tracing::warn!(
+                    namespace = name,
+                    "cannot read the namespace, so deleting an instance's ConfigMap may delete its pods; allow `get` on `namespaces`"
+                );
+            }
+            was_forbidden = is_forbidden;
+            if let Ok(Ok(found)) = read
+                && let Ok(found) = found.map(|found| Object::read(Kind::Namespace, found)).transpose()
+            {
+                let changed = lock(&self.tables).set_namespace(&name, found);
+                for id in changed {
+                    // Only a leader listens.
+                    let _ = self.changes.send(id);
+                }
+            }
+            tokio::time::sleep(if is_forbidden { NODES_AGAIN } else { NAMESPACE_EVERY }).await;
+        }
     }
 
     /// Follows one kind in one namespace; nodes have none. Never returns.
@@ -120,6 +162,15 @@ impl Cache {
     }
 }
 
+/// A namespace that does not exist has no objects, although the service has lost its right to list them.
+fn in_missing_namespace(name: &str) -> Present {
+    let deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH));
+    let metadata = ObjectMeta { name: Some(name.to_owned()), deletion_timestamp, ..Default::default() };
+    let mut present = Present::default();
+    present.insert(Namespace { metadata, ..Default::default() }.into());
+    present
+}
+
 fn decode(kind: Kind, event: Event<DynamicObject>) -> Result<Event<Object>, Error> {
     Ok(match event {
         Event::Init => Event::Init,
@@ -156,6 +207,13 @@ impl Tables {
             self.instances.remove(&key);
         }
         vec![id]
+    }
+
+    /// Stores a namespace. Returns its instances if it has changed.
+    fn set_namespace(&mut self, name: &str, found: Option<Object>) -> Vec<InstanceId> {
+        let is_news = self.namespaces.get(name) != Some(&found);
+        self.namespaces.insert(name.to_owned(), found);
+        self.instances.keys().filter(|(of, _)| is_news && of == name).map(|(_, id)| id.clone()).collect()
     }
 
     fn replace(&mut self, namespace: &str, kind: Kind, listed: Vec<Object>) -> Vec<InstanceId> {

@@ -1,5 +1,6 @@
 //! From what the objects of an instance are and should be to the changes between. No I/O.
 
+mod safeguards;
 #[cfg(test)]
 mod tests;
 
@@ -10,9 +11,13 @@ use cetcd_core::{
 };
 use cetcd_runtime::Layout;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, ResourceRequirements};
+use k8s_openapi::{
+    api::core::v1::{Container, PersistentVolumeClaim, Pod, PodSpec, ResourceRequirements},
+    apimachinery::pkg::apis::meta::v1::OwnerReference,
+};
 use serde_json::{Value, json};
 
+pub use self::safeguards::with_any_address;
 use crate::{
     manifests::{MEMBER, Manifests, PROXY, SIZE, name, storage},
     object::{AGENT_IMAGE, DATA, IMAGE, Kind, NO_DATA, Object, QUARANTINED, QUARANTINED_AT, SERVING, VALIDITY},
@@ -33,6 +38,12 @@ pub enum Verb {
     /// Only where there is none: a claim that the cache has missed keeps its labels.
     Create,
     Apply,
+    /// A Service is created with its recorded address, or with any other if that is unavailable.
+    Reclaim,
+    /// The object gets exactly these owners.
+    Own(Vec<OwnerReference>),
+    /// A claim gets the size that this one requests.
+    Grow(Object),
     /// A Secret is applied with a new certificate.
     Issue,
     Label(&'static str, &'static str),
@@ -54,7 +65,9 @@ impl Verb {
 impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let verb = match &self.verb {
-            Verb::Create => "create",
+            Verb::Create | Verb::Reclaim => "create",
+            Verb::Own(_) => "change the owner of",
+            Verb::Grow(_) => "expand",
             Verb::Apply => "apply",
             Verb::Issue => "issue",
             Verb::Label(label, value) => &format!("label {label}={value}"),
@@ -108,18 +121,34 @@ pub struct Heard {
 impl Manifests<'_> {
     /// All changes, in the order in which they are made.
     pub fn changes(&self, layout: Layout<'_>, heard: &Heard, now: Timestamp) -> Vec<Change> {
+        // Kubernetes creates nothing there, and each second that a pod is left alone helps the last backup.
+        if self.present.is_namespace_deleted() {
+            return Vec::new();
+        }
+        let mut all = self.safeguards(layout);
+        if layout.instance.spec.meta.pause.is_none() {
+            all.extend(self.differences(layout, heard, now));
+        }
+        let pinned = self.deleted_claims(layout);
+        all.retain(|change| change.endangers().is_none_or(|ordinal| !pinned.contains(&ordinal)));
+        all
+    }
+
+    fn differences(&self, layout: Layout<'_>, heard: &Heard, now: Timestamp) -> Vec<Change> {
         let Layout { instance, status, .. } = layout;
         let Some(endpoint) = status.endpoint else { return Vec::new() };
         if self.present.anchor().is_none() {
             return vec![Verb::Apply.of(&self.anchor())];
         }
         let mut all = self.routing(heard);
-        all.extend(self.keep(self.endpoint(Some(endpoint.ip()))));
+        all.extend(self.keep_service(self.endpoint(Some(endpoint.ip()))));
         all.extend(self.keep(self.network_policy(instance.spec.cluster.internet.is_some())));
         let voters = status.members.len().max(instance.spec.cluster.size.into());
         let budget = self.budget(MEMBER, quorum(voters));
         // The budget of a single member would block every drain.
-        all.extend(if voters > 1 { self.keep(budget) } else { self.remove(&budget) });
+        if self.deleted_claims(layout).is_empty() {
+            all.extend(if voters > 1 { self.keep(budget) } else { self.remove(&budget) });
+        }
         let public = self.public(self.present.route().and_then(|route| route.public).as_ref());
         if status.public.is_some() {
             all.extend(self.keep(public));
@@ -200,17 +229,22 @@ impl Manifests<'_> {
         let (pod, claim) = (self.member(layout.instance, record), self.claim(layout.instance, record));
         let seen = layout.members.iter().find(|member| member.ordinal == record.ordinal);
         let may_run = seen.is_some_and(|seen| seen.process == Process::Running || seen.serving().is_some());
-        let mut all = Vec::from_iter(self.keep(self.member_service(record.ordinal, Some(record.client.ip()))));
+        let mut all = Vec::from_iter(self.keep_service(self.member_service(record.ordinal, Some(record.client.ip()))));
         all.extend(self.certify(&pod, now));
         match self.found(&claim) {
+            // A new image needs no new pod, and the member cannot start without it.
+            Some(_) if self.present.pod_pins_claim(pod.name()) => {
+                all.extend(self.found(&pod).filter(|_| !may_run).and_then(|found| with_image(found, &pod)));
+                return all;
+            }
             // A claim that a person deleted goes once no pod uses it.
             Some(found) if found.is_terminating() || found.label(DATA) == QUARANTINED => {
                 let verb = if heard.answering.contains(pod.name()) { Verb::Delete } else { Verb::ForceDelete };
                 all.extend(self.found(&pod).filter(|_| !may_run).map(|pod| verb.of(pod)));
                 return all;
             }
-            Some(found) => all.extend(grown(found, &claim)),
-            None => all.push(Verb::Create.of(&claim)),
+            Some(found) => all.extend(grown(found, size_of(&claim))),
+            None => all.push(Verb::Create.of(&affordable(claim, layout))),
         }
         all.extend(match self.found(&pod) {
             None => Some(Verb::Create.of(&pod)),
@@ -261,12 +295,40 @@ impl Manifests<'_> {
     }
 }
 
+/// The size in GB that cetcd last requested for a claim.
+fn size_of(claim: &Object) -> u32 {
+    claim.annotation(SIZE).parse().unwrap_or_default()
+}
+
 /// Only a bound claim can grow, and none can shrink.
-fn grown(found: &Object, wanted: &Object) -> Option<Change> {
-    let size = |claim: &Object| claim.annotation(SIZE).parse::<u32>().unwrap_or_default();
-    let mut fields = Object::from(PersistentVolumeClaim { spec: Some(storage(size(wanted))), ..Default::default() });
-    fields.annotate(SIZE, wanted.annotation(SIZE));
-    (size(found) < size(wanted) && found.phase() == "Bound").then(|| Verb::Patch(fields).of(found))
+fn grown(found: &Object, gb: u32) -> Option<Change> {
+    (size_of(found) < gb && found.phase() == "Bound").then(|| {
+        let mut fields = Object::from(PersistentVolumeClaim { spec: Some(storage(gb)), ..Default::default() });
+        fields.annotate(SIZE, &gb.to_string());
+        Verb::Grow(fields).of(found)
+    })
+}
+
+/// While an expansion is refused, a new claim gets the size of the others, so that the former size can still be restored.
+fn affordable(mut claim: Object, Layout { instance, status, .. }: Layout<'_>) -> Object {
+    if status.objects.refusal(&instance.spec).is_some() {
+        let gb = status.objects.smallest_disk_gb(&instance.spec);
+        claim.annotate(SIZE, &gb.to_string());
+        if let Object::PersistentVolumeClaim(typed) = &mut claim {
+            typed.spec.get_or_insert_default().resources = storage(gb).resources;
+        }
+    }
+    claim
+}
+
+/// Gives a pod the desired image in place.
+fn with_image(found: &Object, wanted: &Object) -> Option<Change> {
+    let image = wanted.annotation(IMAGE);
+    (found.annotation(IMAGE) != image && !image.is_empty()).then(|| {
+        let mut fields = container_patch(Container { image: Some(image.to_owned()), ..Default::default() });
+        fields.annotate(IMAGE, image);
+        Verb::Patch(fields).of(found)
+    })
 }
 
 /// Changes the pod of a member that does not run: in place where that can be done, so that it keeps its node.
@@ -275,11 +337,8 @@ fn updated(found: &Object, wanted: &Object, answers: bool) -> Option<Change> {
     if differs(AGENT_IMAGE) && (answers || found.phase() == "Pending") {
         return Some(Verb::Delete.of(found));
     }
-    let image = wanted.annotation(IMAGE);
-    if differs(IMAGE) && !image.is_empty() {
-        let mut fields = container_patch(Container { image: Some(image.to_owned()), ..Default::default() });
-        fields.annotate(IMAGE, image);
-        return Some(Verb::Patch(fields).of(found));
+    if let Some(change) = with_image(found, wanted) {
+        return Some(change);
     }
     let resources = wanted.pod_spec().and_then(|spec| spec.containers.first()?.resources.as_ref());
     let verb = match resources {

@@ -4,13 +4,14 @@ use std::{sync::Arc, time::Duration};
 
 use cetcd_core::InstanceId;
 use cetcd_runtime::Error;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{
     Api, Client, Config,
     api::{DeleteParams, DynamicObject, ListParams, ObjectMeta, Patch, PatchParams, PostParams, Preconditions},
     config::{KubeConfigOptions, Kubeconfig},
 };
 use serde::Serialize;
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
@@ -22,6 +23,9 @@ use crate::{
 
 /// How long the API server may take for an answer, and a watch for showing a change.
 const TIMEOUT: Duration = Duration::from_secs(5);
+/// HTTP status codes of refusals.
+const FORBIDDEN: u16 = 403;
+const INVALID: u16 = 422;
 
 pub struct Cluster {
     client: Client,
@@ -48,13 +52,17 @@ impl Cluster {
             let follow = Arc::clone(&cluster.cache).follow(cluster.api(kind, &namespace), namespace, kind);
             tokio::spawn(stop.clone().run_until_cancelled_owned(follow));
         }
+        for name in &options.namespaces {
+            let follow = Arc::clone(&cluster.cache).follow_namespace(cluster.api(Kind::Namespace, ""), name.clone());
+            tokio::spawn(stop.clone().run_until_cancelled_owned(follow));
+        }
         cluster.cache.until(TIMEOUT, || cluster.cache.is_listed()).await;
         Ok(cluster)
     }
 
     fn api(&self, kind: Kind, namespace: &str) -> Api<DynamicObject> {
         match kind {
-            Kind::Node => Api::all_with(self.client.clone(), &kind.resource()),
+            Kind::Namespace | Kind::Node => Api::all_with(self.client.clone(), &kind.resource()),
             _ => Api::namespaced_with(self.client.clone(), namespace, &kind.resource()),
         }
     }
@@ -106,6 +114,47 @@ impl Cluster {
     /// Sets the fields that `metadata` has. Labels and annotations are merged.
     pub async fn patch_metadata(&self, object: &Object, metadata: ObjectMeta) -> Result<(), Error> {
         self.patch(object, None, json!({ "metadata": metadata })).await.map(drop)
+    }
+
+    /// Replaces the owners of an object, unless it has changed since it was seen.
+    pub async fn set_owners(&self, object: &Object, owners: &[OwnerReference]) -> Result<(), Error> {
+        let version = &object.metadata().resource_version;
+        let patch = Patch::Merge(json!({ "metadata": { "resourceVersion": version, "ownerReferences": owners } }));
+        let (api, how) = (self.api(object.kind(), object.namespace()), PatchParams::default());
+        self.write("change", object, api.patch(object.name(), &how, &patch)).await.map(drop)
+    }
+
+    /// Applies a Service. Returns the API server's message if it is invalid, as it is with an unavailable address.
+    pub async fn try_apply(&self, service: &Object) -> Result<Option<String>, Error> {
+        let ours = PatchParams::apply("cetcd").force();
+        self.try_patch(service, &ours, &Patch::Apply(json!(service)), &[INVALID]).await
+    }
+
+    /// Expands a claim in a dry run, which needs no right to read storage classes. Returns the API server's message if the
+    /// class or a quota does not allow it.
+    pub async fn check_expansion(&self, claim: &Object, fields: &Object) -> Result<Option<String>, Error> {
+        let how = PatchParams::default().dry_run();
+        self.try_patch(claim, &how, &Patch::Merge(json!(fields)), &[FORBIDDEN, INVALID]).await
+    }
+
+    async fn try_patch(
+        &self,
+        object: &Object,
+        how: &PatchParams,
+        patch: &Patch<Value>,
+        refusals: &[u16],
+    ) -> Result<Option<String>, Error> {
+        let request = async {
+            match self.api(object.kind(), object.namespace()).patch(object.name(), how, patch).await {
+                Err(kube::Error::Api(status)) if refusals.contains(&status.code) => Ok(Err(status.message)),
+                outcome => outcome.map(Ok),
+            }
+        };
+        match ask(doing("change", object), request).await? {
+            Err(message) => Ok(Some(message)),
+            Ok(_) if how.dry_run => Ok(None),
+            Ok(written) => self.write("change", object, std::future::ready(Ok(written))).await.map(|_| None),
+        }
     }
 
     /// Sets labels, unless it has them.

@@ -34,14 +34,6 @@ const PROPAGATION: Duration = Duration::from_millis(1500);
 const OPEN_WITHIN: Duration = Duration::from_secs(10);
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
-/// The address that a load balancer has given a Service. Where that is a name, the Service's own stands for it in the records.
-fn public_address(service: &Object) -> Option<PublicAddress> {
-    let Object::Service(typed) = service else { return None };
-    let ingress = typed.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
-    let address = ingress.ip.as_ref().and_then(|ip| ip.parse().ok()).or_else(|| service.cluster_ip())?;
-    Some(PublicAddress::new(SocketAddr::new(address, CLIENT_PORT), ingress.hostname.clone()))
-}
-
 impl Runtime {
     /// Does the same at every proxy that answers. One that does not gets no new connections.
     async fn at_proxies<F: Future<Output = Result<(), Error>>>(
@@ -72,6 +64,7 @@ impl Runtime {
     async fn route(&self, route: Option<Route>) -> Result<(), Error> {
         let mut present = self.present()?;
         if present.route() != route {
+            self.ensure_anchor(&mut present).await?;
             let anchor = present
                 .anchor()
                 .ok_or_else(|| failed(format!("change the ConfigMap {}", self.id), "it does not exist"))?;
@@ -107,7 +100,7 @@ impl Endpoints for Runtime {
     async fn place_public(&self, _: &Internet, _: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
         let service = self.shared.cluster.apply(&self.manifests(&self.present()?).public(None)).await?;
         let command = format!("kubectl -n {} describe service {}", service.namespace(), service.name());
-        public_address(&service).ok_or_else(|| Error::NoPublicAddress {
+        service.public_address().ok_or_else(|| Error::NoPublicAddress {
             reason: format!("no load balancer has assigned an address yet; see `{command}`"),
         })
     }
@@ -124,6 +117,12 @@ impl Endpoints for Runtime {
         self.route(Some(Route { backends: spec.backends.clone(), public: spec.public.clone() })).await?;
         if spec.backends.is_empty() {
             self.until_propagated().await;
+        }
+        if self.present()?.get(Kind::Service, self.id.as_str()).and_then(Object::cluster_ip) != Some(spec.listen.ip()) {
+            return Err(failed(
+                format!("route the Service {}", self.id),
+                format!("it does not have the address {}", spec.listen.ip()),
+            ));
         }
         let accepts = async {
             while opens && !matches!(timeout(PROPAGATION, TcpStream::connect(spec.listen)).await, Ok(Ok(_))) {
@@ -174,7 +173,7 @@ impl Endpoints for Runtime {
         let mut of_proxies =
             proxies.iter().map(|view| view.as_ref().map(|view| view.backends.clone()).unwrap_or_default());
         let public = route.public.map(|route| {
-            let given = present.get(Kind::Service, &name(id, "public")).and_then(public_address);
+            let given = present.get(Kind::Service, &name(id, "public")).and_then(Object::public_address);
             let serving = given.is_some_and(|given| given.listen == route.listen);
             let error = (!serving).then(|| {
                 format!("the load balancer no longer has {}; disable internet access and enable it again", route.listen)

@@ -1,7 +1,7 @@
 //! Members as pods of Kubernetes, and the custom resource `EtcdInstance`.
 //!
 //! ```text
-//! ConfigMap etcd-abcd1234            the anchor: holds the route, and owns all but the claims
+//! ConfigMap etcd-abcd1234            the anchor: holds the route
 //! Service etcd-abcd1234              the endpoint: selects the pods with cetcd/serving=true
 //! Service etcd-abcd1234-public       a load balancer, while the instance is open to the public
 //! Pod, claim, Service, Secret …-3    member 3: an agent in the unmodified image of etcd
@@ -19,6 +19,8 @@ mod cluster;
 mod endpoints;
 mod manifests;
 mod members;
+#[cfg(feature = "testing")]
+pub mod model;
 mod object;
 pub mod resource;
 mod runtime;

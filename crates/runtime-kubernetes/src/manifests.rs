@@ -31,7 +31,7 @@ use k8s_openapi::{
 
 use crate::{
     Options,
-    object::{DATA, INSTANCE, NO_DATA, ORDINAL, Object, Present, ROLE, SERVING, texts},
+    object::{DATA, INSTANCE, NO_DATA, ORDINAL, Object, Present, ROLE, ROUTE, SERVING, texts},
 };
 
 pub const CLIENT_PORT: u16 = 2379;
@@ -90,18 +90,23 @@ impl Manifests<'_> {
         }
     }
 
-    /// Metadata of an object that the anchor owns.
+    /// Metadata of a pod.
     fn owned(&self, name: &str, labels: Labels) -> ObjectMeta {
-        let owner = self.present.anchor().map(|anchor| OwnerReference {
+        ObjectMeta { owner_references: self.controller().map(|owner| vec![owner]), ..self.unowned(name, labels) }
+    }
+
+    /// The owner of pods: `kubectl drain` refuses pods without a controller. It is the namespace, whose deletion removes them
+    /// anyway. The anchor stands in if the service may not read the namespace.
+    pub fn controller(&self) -> Option<OwnerReference> {
+        let owner = self.present.namespace().or_else(|| self.present.anchor())?;
+        Some(OwnerReference {
             api_version: "v1".to_owned(),
-            kind: "ConfigMap".to_owned(),
-            name: self.id.to_string(),
-            uid: anchor.uid().to_owned(),
-            // `kubectl drain` refuses pods without a controller.
+            kind: owner.kind().resource().kind,
+            name: owner.name().to_owned(),
+            uid: owner.uid().to_owned(),
             controller: Some(true),
             block_owner_deletion: None,
-        });
-        ObjectMeta { owner_references: owner.map(|owner| vec![owner]), ..self.unowned(name, labels) }
+        })
     }
 
     fn of_role(&self, role: &str) -> Labels {
@@ -124,13 +129,14 @@ impl Manifests<'_> {
     }
 
     pub fn anchor(&self) -> Object {
-        ConfigMap { metadata: self.unowned(self.id.as_str(), Labels::new()), ..Default::default() }.into()
+        let data = self.present.route().map(|route| texts([(ROUTE, &serde_json::json!(route).to_string())]));
+        ConfigMap { metadata: self.unowned(self.id.as_str(), Labels::new()), data, ..Default::default() }.into()
     }
 
     /// A recreated Service gets its former address, which is in certificates and peer URLs.
     fn service(&self, name: &str, labels: Labels, spec: ServiceSpec, address: Option<IpAddr>) -> Object {
         let spec = ServiceSpec { cluster_ip: address.map(|address| address.to_string()), ..spec };
-        Service { metadata: self.owned(name, labels), spec: Some(spec), status: None }.into()
+        Service { metadata: self.unowned(name, labels), spec: Some(spec), status: None }.into()
     }
 
     fn for_clients(&self) -> ServiceSpec {
@@ -177,8 +183,17 @@ impl Manifests<'_> {
             selector: Some(matching(self.of_role(role))),
             ..Default::default()
         };
-        let metadata = self.owned(&name(self.id, role), Labels::new());
+        let metadata = self.unowned(&name(self.id, role), Labels::new());
         PodDisruptionBudget { metadata, spec: Some(spec), status: None }.into()
+    }
+
+    /// A budget that allows no eviction, not even of an unready pod: it asks for more pods than an instance ever has.
+    pub fn closed_budget(&self, role: &str) -> Object {
+        let mut budget = self.budget(role, 100);
+        if let Object::PodDisruptionBudget(typed) = &mut budget {
+            typed.spec.get_or_insert_default().unhealthy_pod_eviction_policy = Some("IfHealthyBudget".to_owned());
+        }
+        budget
     }
 
     /// Includes Kubernetes' defaults, because its `spec` is compared whole: a rule without sources admits everyone.
@@ -215,13 +230,13 @@ impl Manifests<'_> {
             ingress: Some(ingress),
             egress: None,
         };
-        NetworkPolicy { metadata: self.owned(self.id.as_str(), Labels::new()), spec: Some(spec) }.into()
+        NetworkPolicy { metadata: self.unowned(self.id.as_str(), Labels::new()), spec: Some(spec) }.into()
     }
 
     /// The Secret of a pod's agent, without its certificate.
     pub fn secret(&self, pod: &Object) -> Object {
         let labels = pod.metadata().labels.clone().unwrap_or_default();
-        Secret { metadata: self.owned(pod.name(), labels), ..Default::default() }.into()
+        Secret { metadata: self.unowned(pod.name(), labels), ..Default::default() }.into()
     }
 
     /// A claim has no owner: only cetcd deletes data.

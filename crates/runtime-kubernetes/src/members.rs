@@ -74,6 +74,7 @@ impl Runtime {
         };
         // That there is no data is not taken from a cache.
         if !claim.is_some_and(Object::may_hold_member)
+            && !present.pod_pins_claim(&name)
             && let Ok(claim) = self.shared.cluster.get(Kind::PersistentVolumeClaim, &self.on.namespace, &name).await
             && !claim.as_ref().is_some_and(Object::may_hold_member)
         {
@@ -215,15 +216,22 @@ impl Members for Runtime {
 
     async fn forget(&self, id: &InstanceId) -> Result<(), Error> {
         let cluster = &self.shared.cluster;
-        for kind in Kind::OF_INSTANCES.into_iter().rev() {
-            for object in cluster
-                .list(kind, &self.on.namespace, &format!("{INSTANCE}={id},app.kubernetes.io/managed-by=cetcd"))
-                .await?
-            {
-                cluster.delete(&object, kind == Kind::Pod).await?;
+        let deleted = async {
+            for kind in Kind::OF_INSTANCES.into_iter().rev() {
+                for object in cluster
+                    .list(kind, &self.on.namespace, &format!("{INSTANCE}={id},app.kubernetes.io/managed-by=cetcd"))
+                    .await?
+                {
+                    cluster.delete(&object, kind == Kind::Pod).await?;
+                }
             }
+            Ok(())
+        };
+        match deleted.await {
+            // The service's Role goes with the namespace, and so do the objects.
+            Err(_) if self.present()?.is_namespace_deleted() => Ok(()),
+            outcome => outcome,
         }
-        Ok(())
     }
 
     /// Each member has a volume of its own, whose room is a part of its observation.

@@ -6,10 +6,12 @@ use std::{
     sync::Arc,
 };
 
-use cetcd_core::internet::PublicRoute;
+use cetcd_core::internet::{PublicAddress, PublicRoute, network};
 use cetcd_runtime::Error;
 use k8s_openapi::api::{
-    core::v1::{ConfigMap, Node, PersistentVolumeClaim, Pod, PodCondition, PodSpec, PodStatus, Secret, Service},
+    core::v1::{
+        ConfigMap, Namespace, Node, PersistentVolumeClaim, Pod, PodCondition, PodSpec, PodStatus, Secret, Service,
+    },
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
@@ -19,6 +21,7 @@ use serde_json::{Value, json};
 
 use crate::{
     failed,
+    manifests::{CLIENT_PORT, MEMBER},
     resource::schema::{self, EtcdInstance},
 };
 
@@ -46,6 +49,8 @@ pub const IMAGE: &str = "cetcd/image";
 pub const AGENT_IMAGE: &str = "cetcd/agent-image";
 /// Annotation of a Secret: when its certificate is valid.
 pub const VALIDITY: &str = "cetcd/validity";
+/// Annotation of a Service: the recorded address that it could not get.
+pub const FORMER_ADDRESS: &str = "cetcd/former-address";
 
 /// Key of the anchor: its [`Route`].
 pub const ROUTE: &str = "route";
@@ -60,6 +65,7 @@ pub enum Kind {
     Secret,
     PersistentVolumeClaim,
     Pod,
+    Namespace,
     Node,
     EtcdInstance,
 }
@@ -85,6 +91,7 @@ impl Kind {
             Self::Secret => ApiResource::erase::<Secret>(&()),
             Self::PersistentVolumeClaim => ApiResource::erase::<PersistentVolumeClaim>(&()),
             Self::Pod => ApiResource::erase::<Pod>(&()),
+            Self::Namespace => ApiResource::erase::<Namespace>(&()),
             Self::Node => ApiResource::erase::<Node>(&()),
             Self::EtcdInstance => {
                 ApiResource::from_gvk(&GroupVersionKind::gvk(schema::GROUP, schema::VERSION, schema::KIND))
@@ -136,6 +143,7 @@ objects!(
     Secret,
     PersistentVolumeClaim,
     Pod,
+    Namespace,
     Node,
     EtcdInstance
 );
@@ -153,7 +161,7 @@ impl Object {
     /// Decodes an object from the API server, without the parts that are large or secret and never read.
     pub fn read(kind: Kind, mut sent: DynamicObject) -> Result<Self, Error> {
         sent.metadata.managed_fields = None;
-        if matches!(kind, Kind::Secret | Kind::Node) {
+        if matches!(kind, Kind::Secret | Kind::Namespace | Kind::Node) {
             sent.data = json!({});
         }
         let doing = format!("read {kind:?} {}", sent.metadata.name.as_deref().unwrap_or_default());
@@ -209,9 +217,31 @@ impl Object {
         service.spec.as_ref()?.cluster_ip.as_ref()?.parse().ok()
     }
 
+    /// The address that a load balancer has given a Service. If that is a name, the cluster IP stands for it in the records.
+    pub fn public_address(&self) -> Option<PublicAddress> {
+        let Self::Service(typed) = self else { return None };
+        let ingress = typed.status.as_ref()?.load_balancer.as_ref()?.ingress.as_ref()?.first()?;
+        let address = ingress.ip.as_ref().and_then(|ip| ip.parse().ok()).or_else(|| self.cluster_ip())?;
+        Some(PublicAddress::new(SocketAddr::new(address, CLIENT_PORT), ingress.hostname.clone()))
+    }
+
     /// Of a claim: whether a member may start from it.
     pub fn may_hold_member(&self) -> bool {
-        ![NO_DATA, QUARANTINED].contains(&self.label(DATA)) && !self.is_terminating()
+        self.may_have_data() && !self.is_terminating()
+    }
+
+    /// Of a claim: whether it was deleted with a member's data on it.
+    pub fn is_deleted_with_data(&self) -> bool {
+        self.may_have_data() && self.is_terminating()
+    }
+
+    fn may_have_data(&self) -> bool {
+        ![NO_DATA, QUARANTINED].contains(&self.label(DATA))
+    }
+
+    /// Of a pod: whether it keeps a deleted claim from disappearing, and nobody has asked for its own deletion.
+    pub fn pins_claim(&self) -> bool {
+        self.node().is_some() && !self.is_terminating()
     }
 
     /// The phase of a pod or a claim; empty if it has none yet.
@@ -292,10 +322,40 @@ impl Present {
         self.all(Kind::ConfigMap).find(|map| map.name() == map.label(INSTANCE))
     }
 
+    /// The namespace, if the service may read it.
+    pub fn namespace(&self) -> Option<&Object> {
+        self.all(Kind::Namespace).next()
+    }
+
+    /// Whether the namespace is known to be terminating or gone.
+    pub fn is_namespace_deleted(&self) -> bool {
+        self.namespace().is_some_and(Object::is_terminating)
+    }
+
+    /// Whether deleting the pod of this name would destroy a member's data, because its claim was deleted.
+    pub fn pod_pins_claim(&self, name: &str) -> bool {
+        self.get(Kind::PersistentVolumeClaim, name).is_some_and(Object::is_deleted_with_data)
+            && self.get(Kind::Pod, name).is_some_and(Object::pins_claim)
+    }
+
     /// `None` while the endpoint is closed.
     pub fn route(&self) -> Option<Route> {
-        let Object::ConfigMap(anchor) = self.anchor()? else { return None };
+        let Some(Object::ConfigMap(anchor)) = self.anchor() else { return self.route_in_effect() };
         serde_json::from_str(entry(anchor.data.as_ref(), ROUTE)).ok()
+    }
+
+    /// Reads the route from labels and the load balancer, so that clients stay connected if the anchor is deleted.
+    fn route_in_effect(&self) -> Option<Route> {
+        let mut serving: Vec<&Object> = self.pods(MEMBER).filter(|pod| pod.label(SERVING) == "true").collect();
+        serving.sort_by_key(|pod| pod.ordinal());
+        let address = |pod: &&Object| Some((self.get(Kind::Service, pod.name())?.cluster_ip()?, CLIENT_PORT).into());
+        let public = self.all(Kind::Service).find_map(|service| {
+            let Object::Service(typed) = service else { return None };
+            let ranges = typed.spec.as_ref()?.load_balancer_source_ranges.as_ref()?;
+            let allowed = ranges.iter().filter_map(|range| network(range)).collect();
+            Some(PublicRoute { listen: service.public_address()?.listen, allowed })
+        });
+        (!serving.is_empty()).then(|| Route { backends: serving.iter().filter_map(address).collect(), public })
     }
 
     pub fn insert(&mut self, object: Object) {

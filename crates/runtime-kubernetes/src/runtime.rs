@@ -9,7 +9,12 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_agent::Remote;
-use cetcd_core::{EtcdVersion, InstanceId, network::OnKubernetes, observed::Drift};
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    network::OnKubernetes,
+    objects::{Expansion, ObservedObjects},
+    observed::Drift,
+};
 use cetcd_runtime::{Error, Layout, Objects, Placement, Software};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Container;
@@ -18,7 +23,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Shared,
-    changes::{Change, Heard, Verb, container_patch},
+    changes::{Change, Heard, Verb, container_patch, with_any_address},
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
     object::{DATA, Kind, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
@@ -26,6 +31,8 @@ use crate::{
 
 /// Before the same change is made again.
 const AGAIN: Duration = Duration::from_secs(3);
+/// Before an expansion that Kubernetes refused is tried again.
+const EXPAND_AGAIN: Duration = Duration::from_secs(30);
 /// Between two questions to a pod that starts.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
@@ -43,6 +50,10 @@ pub struct Memory {
     agents: BTreeMap<String, (IpAddr, Arc<Remote>)>,
     /// When each change was last made, and what became of it.
     tried: BTreeMap<String, (Instant, Option<Error>)>,
+    /// The expansion that Kubernetes last refused.
+    refusal: Option<Refusal>,
+    /// The Services whose recorded address was unavailable at the last attempt.
+    displaced: BTreeSet<String>,
     /// Since when members cannot be reached.
     pub unreachable: BTreeMap<u32, Timestamp>,
     /// The versions that were seen to run.
@@ -51,6 +62,12 @@ pub struct Memory {
     pub proxies: Option<BTreeSet<String>>,
     /// When a label of the route was last changed.
     pub routed_at: Option<Instant>,
+}
+
+struct Refusal {
+    gb: u32,
+    at: Instant,
+    message: String,
 }
 
 impl Runtime {
@@ -118,13 +135,18 @@ impl Runtime {
         Heard { answering, proxies: self.memory().proxies.clone() }
     }
 
+    pub async fn ensure_anchor(&self, present: &mut Present) -> Result<(), Error> {
+        if present.anchor().is_none() {
+            let anchor = self.manifests(present).anchor();
+            present.insert(self.shared.cluster.apply(&anchor).await?);
+        }
+        Ok(())
+    }
+
     /// Makes a Service, and the anchor before it. Kubernetes gives the address.
     pub async fn place_service(&self, service: impl Fn(Manifests<'_>) -> Object) -> Result<Placement, Error> {
         let mut present = self.present()?;
-        if present.anchor().is_none() {
-            let anchor = self.manifests(&present).anchor();
-            present.insert(self.shared.cluster.apply(&anchor).await?);
-        }
+        self.ensure_anchor(&mut present).await?;
         let service = self.shared.cluster.apply(&service(self.manifests(&present))).await?;
         let address = service
             .cluster_ip()
@@ -149,12 +171,14 @@ impl Runtime {
         match &change.verb {
             Verb::Create => cluster.create(object).await.map(drop),
             Verb::Apply => cluster.apply(object).await.map(drop),
+            Verb::Reclaim => self.reclaim(object).await,
+            Verb::Own(owners) => cluster.set_owners(object, owners).await,
             Verb::Issue => cluster.apply(&self.shared.agents.issue(object, self.shared.clock.now())?).await.map(drop),
             Verb::Label(label, value) => {
                 self.memory().routed_at = Some(Instant::now());
                 cluster.label(object, &[(label, value)]).await
             }
-            Verb::Patch(fields) => cluster.patch(object, None, fields).await.map(drop),
+            Verb::Patch(fields) | Verb::Grow(fields) => cluster.patch(object, None, fields).await.map(drop),
             Verb::Resize(resources, size) => {
                 let fields = container_patch(Container { resources: Some(resources.clone()), ..Default::default() });
                 if let Err(error) = cluster.patch(object, Some("resize"), fields).await {
@@ -173,13 +197,64 @@ impl Runtime {
         }
     }
 
+    /// Gives up on a Service's address only at the second refusal: the Service that was just deleted may still have had it.
+    async fn reclaim(&self, service: &Object) -> Result<(), Error> {
+        let cluster = &self.shared.cluster;
+        if let Some(message) = cluster.try_apply(service).await? {
+            if self.memory().displaced.insert(service.name().to_owned()) {
+                return Err(failed(format!("create the Service {} with its former address", service.name()), message));
+            }
+            cluster.apply(&with_any_address(service)).await?;
+        }
+        self.memory().displaced.remove(service.name());
+        Ok(())
+    }
+
+    /// Returns the message of Kubernetes if it would refuse any of the expansions. No claim grows then, so that the former
+    /// size can be restored.
+    async fn check_expansions(&self, changes: &[Change]) -> Result<Option<String>, Error> {
+        for change in changes {
+            if let Verb::Grow(fields) = &change.verb
+                && let Some(message) = self.shared.cluster.check_expansion(&change.object, fields).await?
+            {
+                return Ok(Some(message));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Makes a change. Before it deletes the pod of a recorded member, it reads the claim from the API server: the cache may
+    /// not show its deletion yet.
+    async fn make_safely(&self, change: &Change, layout: Layout<'_>) -> Result<(), Error> {
+        let pod = &change.object;
+        if change.endangers().is_some_and(|ordinal| layout.status.member(ordinal).is_some()) && pod.pins_claim() {
+            let claim = self.shared.cluster.get(Kind::PersistentVolumeClaim, pod.namespace(), pod.name()).await?;
+            if claim.is_some_and(|claim| claim.is_deleted_with_data()) {
+                return Err(failed(format!("replace the pod {}", pod.name()), "its volume claim was deleted"));
+            }
+        }
+        self.make(change).await
+    }
+
     fn changes_for(&self, layout: Layout<'_>) -> Result<Vec<Change>, Error> {
         let present = self.present()?;
-        Ok(self.manifests(&present).changes(layout, &self.heard(&present), self.shared.clock.now()))
+        let mut changes = self.manifests(&present).changes(layout, &self.heard(&present), self.shared.clock.now());
+        if self.memory().refusal_of(layout).is_some_and(|refusal| refusal.at.elapsed() < EXPAND_AGAIN) {
+            changes.retain(|change| !is_expansion(change));
+        }
+        Ok(changes)
     }
 }
 
+fn is_expansion(change: &Change) -> bool {
+    matches!(change.verb, Verb::Grow(_))
+}
+
 impl Memory {
+    fn refusal_of(&self, layout: Layout<'_>) -> Option<&Refusal> {
+        self.refusal.as_ref().filter(|refusal| refusal.gb == layout.instance.spec.cluster.disk_size_gb)
+    }
+
     fn is_due(&self, change: &str) -> bool {
         self.tried.get(change).is_none_or(|(at, _)| at.elapsed() >= AGAIN)
     }
@@ -196,6 +271,22 @@ impl Objects for Runtime {
         (!changes.is_empty()).then(|| Drift { objects, is_due: changes.iter().any(|change| memory.is_due(change)) })
     }
 
+    fn observe(&self, layout: Layout<'_>) -> ObservedObjects {
+        let mut seen = self.manifests(&self.present().unwrap_or_default()).observed(layout);
+        if !seen.deleted_claims.is_empty() {
+            let others = layout.status.members.iter().filter(|record| !seen.deleted_claims.contains(&record.ordinal));
+            let mut errors = others.filter_map(|record| self.agent(&name(&self.id, record.ordinal)).err());
+            seen.obstacle = errors.next().map(|error| error.to_string());
+        }
+        let mut memory = self.memory();
+        if seen.expansion == Expansion::Done {
+            memory.refusal = None;
+        } else if let Some(refusal) = memory.refusal_of(layout) {
+            seen.expansion = Expansion::Refused(refusal.message.clone());
+        }
+        seen
+    }
+
     fn draining(&self) -> Vec<u32> {
         let present = self.present().unwrap_or_default();
         present
@@ -207,10 +298,19 @@ impl Objects for Runtime {
 
     async fn apply(&self, layout: Layout<'_>) -> Result<(), Error> {
         let mut outcomes = Vec::new();
+        let mut changes = self.changes_for(layout)?;
+        changes.retain(|change| self.memory().is_due(&change.to_string()));
+        let checked = self.check_expansions(&changes).await;
+        if let Ok(Some(message)) = &checked {
+            let gb = layout.instance.spec.cluster.disk_size_gb;
+            self.memory().refusal = Some(Refusal { gb, at: Instant::now(), message: message.clone() });
+        }
         // One that is refused keeps no other from being made.
-        for change in self.changes_for(layout)? {
-            if self.memory().is_due(&change.to_string()) {
-                outcomes.push((change.to_string(), self.make(&change).await.err()));
+        for change in changes {
+            match &checked {
+                Ok(Some(_)) if is_expansion(&change) => {}
+                Err(error) if is_expansion(&change) => outcomes.push((change.to_string(), Some(error.clone()))),
+                _ => outcomes.push((change.to_string(), self.make_safely(&change, layout).await.err())),
             }
         }
         let failure = outcomes.iter().find_map(|(_, error)| error.clone());

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use async_trait::async_trait;
 use cetcd_core::{
     Instance, InstanceId, Status,
+    objects::ObservedObjects,
     observed::{Drift, ObservedMember},
 };
 use tokio::sync::broadcast;
@@ -48,6 +49,9 @@ pub struct Layout<'a> {
 pub trait Objects: Send + Sync + 'static {
     /// What is otherwise than `layout` needs it. Does no I/O.
     fn drift(&self, layout: Layout<'_>) -> Option<Drift>;
+
+    /// Reports deleted claims, changed addresses and the size of volumes. Does no I/O.
+    fn observe(&self, layout: Layout<'_>) -> ObservedObjects;
 
     /// The members that are about to be evicted. Does no I/O.
     fn draining(&self) -> Vec<u32>;

@@ -157,6 +157,8 @@ impl Audit {
         let members = before.members.iter().all(|m| {
             next.member(m.ordinal).is_none_or(|n| (n.client, n.peer, &n.subnet_id) == (m.client, m.peer, &m.subnet_id))
         });
+        // Kubernetes gives a recreated Service another address.
+        let may_move = host.kubernetes.is_some();
         self.violations.extend(
             [
                 // A restore makes another cluster.
@@ -180,12 +182,15 @@ impl Audit {
                         .zip(next.restore.under_way())
                         .is_none_or(|(before, next)| before.id != next.id || !before.committed || next.committed),
                 ),
-                kept("the endpoint's address", before.endpoint.is_none() || before.endpoint == next.endpoint),
+                kept(
+                    "the endpoint's address",
+                    may_move || before.endpoint.is_none() || before.endpoint == next.endpoint,
+                ),
                 kept(
                     "the time of monitoring",
                     before.monitored_at.is_none() || before.monitored_at == next.monitored_at,
                 ),
-                kept("a member's record", members),
+                kept("a member's record", may_move || members),
                 kept("the observed generation", before.observed_generation <= next.observed_generation),
             ]
             .into_iter()

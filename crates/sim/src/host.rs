@@ -68,6 +68,8 @@ pub(crate) struct Host {
     pub fetched: BTreeMap<String, Contents>,
     /// Slow calls, and those of them that hang.
     pub slow: crate::jobs::SlowCalls,
+    /// The Kubernetes objects of the only instance, in scenarios that model them.
+    pub kubernetes: Option<cetcd_runtime_kubernetes::model::Model>,
     pub violations: Vec<String>,
     /// Nothing is due before; 0 where that is not known.
     pub quiet_until: i64,

@@ -27,6 +27,7 @@ mod client;
 mod cluster;
 mod copies;
 pub mod dead_ends;
+pub mod deletions;
 mod fakes;
 mod fault;
 mod gate;

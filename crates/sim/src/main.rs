@@ -1,20 +1,20 @@
 //! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`; with lost stores,
 //! `--services A..B`; with failing backup storage, `--storage A..B`; with expiry and patching, `--upkeep A..B`;
 //! with a user who follows the suggested commands, `--dead-ends A..B`;
-//! with jobs that hang and full disks, `--jobs A..B`.
+//! with jobs that hang and full disks, `--jobs A..B`; with deleted Kubernetes objects, `--deletions A..B`.
 
 use std::{fmt::Debug, io::Write, ops::Range, process::ExitCode};
 
 use cetcd_sim::{
     Flaw,
     dead_ends::{self, Mistake},
-    jobs, replicas,
+    deletions, jobs, replicas,
     scenario::{self, Options},
     services::{self, Without},
     storage, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -36,6 +36,11 @@ fn main() -> ExitCode {
             "--jobs" => {
                 return run_seeds(seeds, "hanging jobs and full disks", |seed, counts| {
                     jobs::run(seed, Flaw::None, counts)
+                });
+            }
+            "--deletions" => {
+                return run_seeds(seeds, "deleted Kubernetes objects", |seed, counts| {
+                    deletions::run(seed, None, counts)
                 });
             }
             "--dead-ends" => {

@@ -1,7 +1,7 @@
 //! Members on nodes of their own, which the control plane may not reach.
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, observed::Drift};
+use cetcd_core::{InstanceId, objects::ObservedObjects, observed::Drift};
 use cetcd_runtime::{Error, Layout, Objects};
 
 use crate::{Sim, fakes::refused, sim::State};
@@ -13,6 +13,10 @@ pub(crate) struct SimObjects(pub Sim, pub InstanceId);
 impl Objects for SimObjects {
     fn drift(&self, _: Layout<'_>) -> Option<Drift> {
         None
+    }
+
+    fn observe(&self, _: Layout<'_>) -> ObservedObjects {
+        ObservedObjects::default()
     }
 
     fn draining(&self) -> Vec<u32> {

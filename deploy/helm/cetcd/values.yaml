@@ -34,7 +34,8 @@ readNodes: true
 customResources: true
 # Allow only pods with the label client.cetcd/ID=true to connect to the instance with that ID.
 labelledClients: false
-# Reject manual deletion of a member's pod or PVC, unless it has the label cetcd/may-delete=true. Evictions still work.
+# Reject manual deletion of a member's pod or PVC and of an instance's ConfigMap, unless it has the label
+# cetcd/may-delete=true. Evictions still work.
 protectMembers: false
 
 # The metadata store, in which cetcd keeps its own records.

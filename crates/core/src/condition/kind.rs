@@ -91,6 +91,27 @@ conditions! {
         advice: "To count the connections of each client, run `ss -tn dst ENDPOINT | awk '{print $4}' | sort | uniq -c`. Make clients reuse connections, or raise `limits.connections_per_instance`."
             / "用 `ss -tn dst ENDPOINT | awk '{print $4}' | sort | uniq -c` 可查看各客户端的连接数。请让客户端共用连接，或调高 `limits.connections_per_instance`。",
     }
+    /// The namespace of the members has not been deleted.
+    NamespaceKept {
+        Critical, alert: "EtcdNamespaceDeleted", next: "cetcd snapshot list ID",
+        trouble: "the members' namespace was deleted" / "成员所在的命名空间已被删除",
+        advice: "Kubernetes cannot undo this. Run `cetcd snapshot list ID` to see whether the last backup succeeded. To keep the instance, recreate the namespace and the service's Role with `helm upgrade`, then restore a snapshot. Otherwise delete the instance."
+            / "Kubernetes 无法撤销此操作。请用 `cetcd snapshot list ID` 确认最后一次备份是否成功。如需保留实例，请用 `helm upgrade` 重建命名空间和本服务的 Role，再从快照恢复；否则请删除实例。",
+    }
+    /// No member runs on a volume claim that was deleted.
+    ClaimsKept {
+        Critical, alert: "EtcdVolumeClaimDeleted", next: "cetcd status ID",
+        trouble: "a member's volume claim was deleted" / "成员的存储卷声明已被删除",
+        advice: "Do not delete the member's pod: Kubernetes would then destroy the volume. cetcd takes a backup, blocks evictions and moves the member to a new claim. If the move is blocked, fix the cause shown in the reason."
+            / "请勿删除该成员的 Pod，否则 Kubernetes 会销毁存储卷。cetcd 会立即备份、阻止驱逐，并将成员迁移到新的存储卷声明。若迁移受阻，请根据所示原因处理。",
+    }
+    /// Kubernetes has not refused the desired disk size.
+    VolumesExpanded {
+        Warning, alert: "EtcdVolumeNotExpanded", next: "cetcd settings ID --disk-size GB",
+        trouble: "the volumes cannot be expanded" / "存储卷无法扩容",
+        advice: "The members keep their volumes and their quota, and other changes are not blocked. Set `allowVolumeExpansion` on the storage class or raise the storage quota, and the volumes grow within a minute. Or go back to the former size with `cetcd settings ID --disk-size GB`, or with `diskSizeGB` of the EtcdInstance."
+            / "成员的存储卷和配额保持不变，其他变更不受影响。为存储类设置 `allowVolumeExpansion` 或提高存储配额后，存储卷会在一分钟内扩容。也可以用 `cetcd settings ID --disk-size GB` 或 EtcdInstance 的 `diskSizeGB` 改回原容量。",
+    }
     /// The data of every member fits into DiskSize.
     DiskWithinLimit {
         Warning, alert: "EtcdDiskLimitExceeded", next: "cetcd settings ID --disk-size GB",

@@ -3,7 +3,12 @@
 use jiff::Timestamp;
 
 use super::{AuthChange, AuthorityStep, Event, EventKind, Level, RecoveryStep, RestoreStep};
-use crate::{Instance, Status, action::Action, certificates::Handover, reason::Reason};
+use crate::{
+    Instance, Status,
+    action::Action,
+    certificates::Handover,
+    reason::{Fact, Reason},
+};
 
 /// The event of `action`, which was done at `at` as `status` said what was, and `because` of something. None of what only
 /// prepares or tidies up, and of what a deletion does: its events go with the instance.
@@ -52,7 +57,11 @@ pub fn of_action(
         Action::EndUnresponsive { ordinal } => warning(EventKind::MemberEnded).member(*ordinal),
         Action::Quarantine { .. } if status.quorum.recovery().is_some() => recovery(RecoveryStep::Quarantined),
         Action::Quarantine { ordinals } => several(EventKind::MemberReplaced, ordinals).level(Level::Warning),
+        Action::RetireMember { ordinal } if matches!(because.facts(), [Fact::ClaimDeleted { .. }]) => {
+            warning(EventKind::MemberMoving).member(*ordinal)
+        }
         Action::RetireMember { ordinal } => warning(EventKind::MemberReplaced).member(*ordinal),
+        Action::RecordAddresses { .. } => warning(EventKind::AddressChanged),
         Action::DropQuarantined { name } => event(EventKind::QuarantineFreed).detail(name),
         Action::Compact => event(EventKind::Compacted),
         Action::Defragment { ordinal } => about(EventKind::Defragmented, *ordinal),
@@ -87,6 +96,7 @@ pub fn of_action(
         | Action::DropMember { .. }
         | Action::AbandonMember { .. }
         | Action::ApplyObjects
+        | Action::RequestEmergencyBackup
         | Action::TakeUpgradeSnapshot
         | Action::FinishJob { .. }
         | Action::RemoveLeftovers { .. }

@@ -6,7 +6,8 @@
 //! ```
 
 use super::{
-    Action, Fact, Inputs, ObservedMember, Plan, Process, Reason, SignedDuration, certificates, internet, restart,
+    Action, Fact, Inputs, ObservedMember, Plan, Process, Reason, SignedDuration, certificates, internet, objects,
+    restart,
 };
 use crate::{membership::STRANGER_GRACE, recovery};
 
@@ -88,7 +89,10 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
     // From an earlier observation: one alone may be of a moment between two leaders.
     inputs.status.quorum.loss()?;
     let loss = recovery::assess(inputs.status, inputs.observed, inputs.now)?;
-    if !(asked || inputs.policies.automatic_recovery || loss.costs_nothing()) {
+    if let Some(plan) = objects::certify_addresses(inputs).filter(|_| !asked) {
+        return Some(plan);
+    }
+    if !(asked || inputs.policies.automatic_recovery || loss.costs_nothing() || objects::is_scattered(inputs, &loss)) {
         return None;
     }
     if !(asked || loss.is_final()) || loss.survivors.iter().any(|survivor| survivor.led) {

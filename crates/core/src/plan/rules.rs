@@ -4,8 +4,8 @@ use Scope::{Any, Hosted};
 
 use super::{
     Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, internet, jobs,
-    maintenance, membership, nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space,
-    unresponsive,
+    maintenance, membership, nodes, objects, peer_urls, recovery, requested, restart, restore, rollback, rolling,
+    space, unresponsive,
 };
 use crate::instance::Hosting;
 
@@ -99,6 +99,13 @@ pub const RULES: &[Rule] = &[
         jobs::finish,
     ),
     rule(
+        "protect-volumes",
+        Hosted,
+        "Requesting a backup because a volume claim or the namespace was deleted. Pods stay protected while the instance is paused.",
+        "存储卷声明或命名空间被删除时立即发起备份。实例暂停期间，Pod 仍受保护。",
+        objects::protect,
+    ),
+    rule(
         "pause",
         Any,
         "Leaving the instance untouched while it is paused.",
@@ -111,6 +118,13 @@ pub const RULES: &[Rule] = &[
         "Updating Kubernetes objects so that each member has its pod, volume claim and Service.",
         "创建、修改和删除 Kubernetes 对象，使每个成员都有自己的 Pod、存储卷声明和 Service。",
         nodes::apply_objects,
+    ),
+    rule(
+        "follow-addresses",
+        Hosted,
+        "Recording the new addresses of Services that were recreated.",
+        "记录重建后的 Service 的新地址。",
+        objects::follow_addresses,
     ),
     // Otherwise an empty cluster would be bootstrapped, or members with different data would be started.
     rule(
@@ -263,6 +277,13 @@ pub const RULES: &[Rule] = &[
         nodes::replace_unreachable,
     ),
     rule(
+        "retire-deleted-claim",
+        Hosted,
+        "Starting to replace a member whose volume claim was deleted.",
+        "开始替换存储卷声明已被删除的成员。",
+        objects::retire,
+    ),
+    rule(
         "deliver-certificates",
         Hosted,
         "Deploying newly issued certificates to the running members.",
@@ -324,6 +345,20 @@ pub const RULES: &[Rule] = &[
         "Waiting for all members to become healthy.",
         "等待所有成员恢复健康。",
         restart::await_members,
+    ),
+    rule(
+        "leave-deleted-claim",
+        Hosted,
+        "Moving a member off a deleted volume claim. Restarts and upgrades wait.",
+        "将成员迁出已被删除的存储卷声明。期间重启和升级需要等待。",
+        objects::evacuate,
+    ),
+    rule(
+        "await-expansion",
+        Hosted,
+        "Waiting for Kubernetes to accept or refuse a larger disk size.",
+        "等待 Kubernetes 接受或拒绝更大的磁盘容量。",
+        objects::await_expansion,
     ),
     rule(
         "separate-peers",

@@ -20,6 +20,7 @@ mod lease;
 mod leaving;
 mod liveness;
 mod nodes;
+mod objects;
 mod put_back;
 mod recovery;
 mod requested;

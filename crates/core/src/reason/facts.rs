@@ -142,6 +142,32 @@ facts! {
     // Orchestrators and their nodes.
     ObjectsDiffer { objects: String }
         "some Kubernetes objects differ from the desired state: {objects}" / "部分 Kubernetes 对象与期望状态不符：{objects}",
+    ClaimDeleted { ordinal: u32 }
+        "the volume claim of member {ordinal} was deleted, and its data lasts only as long as its pod"
+        / "成员 {ordinal} 的存储卷声明已被删除，其 Pod 一旦删除，数据即丢失",
+    NamespaceDeleted { namespace: String }
+        "the namespace {namespace} was deleted, which destroys all members and their volumes"
+        / "命名空间 {namespace} 已被删除，所有成员及其存储卷都将随之销毁",
+    EmergencyBackup { snapshot: String } "the backup {snapshot} was requested" / "已发起备份 {snapshot}",
+    MovingToNewClaims "a member with a new claim is being added as a replacement" / "正在添加使用新存储卷声明的成员来替换",
+    MoveIsPaused { instance: String }
+        "no member is replaced while the instance is paused: run `cetcd resume {instance}`"
+        / "实例暂停期间不会替换成员，请执行 `cetcd resume {instance}`",
+    MoveNeedsQuorum
+        "no member can be replaced without quorum: bring the members back, or delete their pods to give up their data"
+        / "没有法定人数时无法替换成员：请恢复这些成员，或删除其 Pod 以放弃数据",
+    MoveAwaitsPod { error: String }
+        "the replacement needs room and quota for one more pod and volume, and is not running yet: {error}"
+        / "替换成员需要额外一个 Pod 和存储卷的资源与配额，目前尚未运行：{error}",
+    MemberHasNewAddress { ordinal: u32, address: String }
+        "the Service of member {ordinal} was recreated with the address {address}" / "成员 {ordinal} 的 Service 已重建，新地址为 {address}",
+    EndpointHasNewAddress { address: String }
+        "the Service of the endpoint was recreated with the address {address}" / "入口的 Service 已重建，新地址为 {address}",
+    ExpansionPending { gb: u32 } "the volume claims have not been expanded to {gb} GB yet" / "存储卷声明尚未扩容到 {gb} GB",
+    ExpansionRefused { gb: u32, error: String }
+        "Kubernetes refused to expand the volumes to {gb} GB: {error}" / "Kubernetes 拒绝将存储卷扩容到 {gb} GB：{error}",
+    NoVolumeHasGrown { former: u32 }
+        "no volume has grown, so the disk size can be set back to {former} GB" / "尚无存储卷完成扩容，因此可以将磁盘容量改回 {former} GB",
     MemberUnobserved { ordinal: u32, doubt: Doubt } "member {ordinal}: {doubt}" / "成员 {ordinal}：{doubt}",
     NodeIsDrained { ordinal: u32 }
         "the node of member {ordinal} is cordoned, or its pod is being evicted" / "成员 {ordinal} 所在节点已被封锁，或其 Pod 正被驱逐",

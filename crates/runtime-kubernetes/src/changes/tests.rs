@@ -158,3 +158,5 @@ fn sources_added_to_an_open_network_rule_are_removed() {
     });
     assert_eq!(world.said(), ["apply NetworkPolicy etcd-abcd1234"]);
 }
+
+mod safeguards;

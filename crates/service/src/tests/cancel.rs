@@ -56,6 +56,26 @@ async fn a_change_that_is_cancelled_leads_back_by_a_task_of_its_own() {
 }
 
 #[tokio::test]
+async fn the_disk_size_can_go_back_only_until_a_claim_has_grown() {
+    use cetcd_api::actions::{ModifyEtcdSettings, ModifyEtcdSettingsRequest};
+    for volume_gb in [20, 40] {
+        let (bench, id) = settled().await;
+        let ask = |size| {
+            let request =
+                ModifyEtcdSettingsRequest { instance_id: id.to_string(), disk_size: Some(size), ..Default::default() };
+            bench.ask::<ModifyEtcdSettings>(request)
+        };
+        ask(40).await.unwrap();
+        let mut status = running(3);
+        status.objects.volume_gb = Some(volume_gb);
+        bench.set_status(&id, &status).await;
+        cancel(&bench, &open_task(&bench, &id)).await.unwrap();
+        assert_eq!(bench.instance(&id).await.spec.cluster.disk_size_gb, volume_gb);
+        assert!(refusal(ask(19).await, Code::OperationDenied).contains(&format!("{volume_gb} GB")));
+    }
+}
+
+#[tokio::test]
 async fn a_creation_and_an_upgrade_that_has_begun_are_not_cancelled() {
     let bench = Bench::new().await;
     let id = bench.made().await;

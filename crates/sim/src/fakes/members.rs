@@ -17,6 +17,7 @@ use cetcd_core::{
 use cetcd_runtime::{
     Error, Fingerprint, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Software, Stop,
 };
+use cetcd_runtime_kubernetes::model::Content;
 use tokio::sync::broadcast;
 
 use super::{backups::fetched_for, places::free_place, refused};
@@ -53,6 +54,10 @@ impl Members for SimMembers {
             refused(format!("write the files of {}", spec.name()))
         };
         let apply = |state: &mut State| {
+            if let Some(kubernetes) = &mut state.host.kubernetes {
+                kubernetes.pod(spec.ordinal).ok_or_else(|| refused(format!("reach the pod of {name}")))?;
+                kubernetes.mark(spec.ordinal, Content::Member);
+            }
             if state.host.unwritable.contains(&(spec.instance.clone(), spec.ordinal)) {
                 return Err(fault(state));
             }
@@ -128,6 +133,9 @@ impl Members for SimMembers {
         let apply = |state: &mut State| {
             check(state)?;
             state.host.members.remove(&key);
+            if let Some(kubernetes) = &mut state.host.kubernetes {
+                kubernetes.mark(ordinal, Content::Nothing);
+            }
             Ok(())
         };
         // Half of it goes before the error.

@@ -5,6 +5,7 @@ mod by_hand;
 mod cancelled_password;
 mod clocks;
 mod dead_ends;
+mod deletions;
 mod executor_kit;
 mod jobs;
 mod one_broken_member;

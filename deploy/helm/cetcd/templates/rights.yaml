@@ -20,6 +20,7 @@ metadata: {name: {{ $name }}, namespace: {{ . }}}
 rules:
   - {apiGroups: [""], resources: [pods, persistentvolumeclaims, services, secrets, configmaps], verbs: &all [get, list, watch, create, patch, delete]}
   - {apiGroups: [""], resources: [pods/resize], verbs: [patch]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [get]}
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: *all}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: *all}
   {{- if $.Values.customResources }}
@@ -37,7 +38,10 @@ subjects: [{{ $subject }}]
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata: {name: {{ $name }}}
-rules: [{apiGroups: [""], resources: [nodes], verbs: [list, watch]}]
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [list, watch]}
+  # A Role is deleted with its namespace. This rule lets cetcd see that the namespace is gone.
+  - {apiGroups: [""], resources: [namespaces], resourceNames: {{ include "cetcd.namespaces" . }}, verbs: [get]}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRoleBinding
@@ -52,14 +56,20 @@ kind: ValidatingAdmissionPolicy
 metadata: {name: {{ $name }}}
 spec:
   matchConstraints:
-    objectSelector: {matchLabels: {cetcd/role: member}}
-    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods, persistentvolumeclaims]}]
+    objectSelector: {matchExpressions: [{key: cetcd/instance, operator: Exists}]}
+    resourceRules: [{apiGroups: [""], apiVersions: [v1], operations: [DELETE], resources: [pods, persistentvolumeclaims, configmaps]}]
+  matchConditions:
+    - name: member-or-anchor
+      expression: >-
+        request.resource.resource == 'configmaps'
+        ? oldObject.metadata.name == oldObject.metadata.labels['cetcd/instance']
+        : 'cetcd/role' in oldObject.metadata.labels && oldObject.metadata.labels['cetcd/role'] == 'member'
   validations:
     - expression: >-
         request.userInfo.username in ['system:serviceaccount:{{ .Release.Namespace }}:{{ .Release.Name }}', 'system:kube-controller-manager', 'system:kube-scheduler']
         || request.userInfo.groups.exists(group, group in ['system:nodes', 'system:serviceaccounts:kube-system'])
         || 'cetcd/may-delete' in oldObject.metadata.labels
-      message: This object belongs to an etcd member. To delete it anyway, first add the label cetcd/may-delete=true.
+      message: This object belongs to an etcd instance. To delete it anyway, first add the label cetcd/may-delete=true.
 ---
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicyBinding

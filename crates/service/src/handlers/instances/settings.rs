@@ -39,8 +39,11 @@ impl Handler<ModifyEtcdSettings> for Service {
             }
             instance.spec.meta.auto_patch =
                 request.auto_upgrade.map_or(before.meta.auto_patch, |auto| auto == AutoUpgrade::Patch);
-            if instance.spec.cluster.disk_size_gb < before.cluster.disk_size_gb {
-                return Err(shrinks(before.cluster.disk_size_gb));
+            let status = self.view.status(&instance.id);
+            let smallest =
+                status.map_or(before.cluster.disk_size_gb, |status| status.objects.smallest_disk_gb(&before));
+            if instance.spec.cluster.disk_size_gb < smallest {
+                return Err(shrinks(smallest));
             }
             if instance.spec.requests.deleting && instance.spec != before {
                 Err(being_deleted(&instance.id))

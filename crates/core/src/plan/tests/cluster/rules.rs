@@ -127,9 +127,11 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
             ordinals.iter().all(|o| matches!(kind(o), Kind::Littered | Kind::Outcast | Kind::OutcastLater)),
             "only what is not listed and has ended is wiped",
         ),
-        Action::RetireMember { .. } | Action::AbandonMember { .. } | Action::ApplyObjects => {
-            must(false, "it has an orchestrator")
-        }
+        Action::RetireMember { .. }
+        | Action::AbandonMember { .. }
+        | Action::ApplyObjects
+        | Action::RequestEmergencyBackup
+        | Action::RecordAddresses { .. } => must(false, "it has an orchestrator"),
         Action::DropMember { ordinal } => {
             must(kind(ordinal) == Kind::Gone && !state.is_kept(*ordinal), "only what left nothing is forgotten")
         }

@@ -66,6 +66,10 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
             "The data of members {} was quarantined. They will rejoin as new members.",
             "已隔离成员 {} 的数据，将重新加入集群。",
         ),
+        EventKind::MemberMoving => {
+            ("{member} is being replaced by a member with a new volume.", "正在用使用新存储卷的成员替换 {member}。")
+        }
+        EventKind::AddressChanged => ("The address of a Service changed.", "Service 的地址已变更。"),
         EventKind::QuarantineFreed => ("The quarantined data {} was deleted.", "已删除隔离数据 {}。"),
         EventKind::ClusterStarted => ("The initial members were started: {}.", "已启动首批成员：{}。"),
         EventKind::ClusterFormed => ("The cluster has formed with ID {}.", "集群已形成，ID 为 {}。"),

@@ -1,0 +1,109 @@
+//! Changes that keep members running and reachable when someone else deletes or recreates their objects. No I/O.
+
+use std::net::IpAddr;
+
+use cetcd_core::objects::{Expansion, NewAddress, ObservedObjects};
+use cetcd_runtime::Layout;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+
+use super::{Change, Verb, grown, size_of};
+use crate::{
+    manifests::{MEMBER, Manifests, name},
+    object::{DATA, FORMER_ADDRESS, Kind, Object, QUARANTINED},
+};
+
+impl Change {
+    /// The member whose pod this change may delete.
+    pub fn endangers(&self) -> Option<u32> {
+        let deletes = matches!(self.verb, Verb::Delete | Verb::ForceDelete | Verb::Resize(..));
+        self.object.ordinal().filter(|_| deletes && self.object.kind() == Kind::Pod)
+    }
+}
+
+/// The Service to create if the address of `wanted` is unavailable. Its annotation prevents another attempt.
+pub fn with_any_address(wanted: &Object) -> Object {
+    let mut other = wanted.clone();
+    if let Object::Service(service) = &mut other {
+        service.spec.get_or_insert_default().cluster_ip = None;
+    }
+    other.annotate(FORMER_ADDRESS, &wanted.cluster_ip().map(|ip| ip.to_string()).unwrap_or_default());
+    other
+}
+
+/// The address of a Service that was created because `recorded` was unavailable.
+fn replacement(service: &Object, recorded: IpAddr) -> Option<IpAddr> {
+    service.cluster_ip().filter(|ip| *ip != recorded && service.annotation(FORMER_ADDRESS) == recorded.to_string())
+}
+
+impl Manifests<'_> {
+    /// Reports what the planner has to react to. The caller adds what only its requests can tell.
+    pub fn observed(&self, layout: Layout<'_>) -> ObservedObjects {
+        let Layout { instance, status, .. } = layout;
+        let of_members = status.members.iter().map(|record| (Some(record.ordinal), record.client));
+        let services = status.endpoint.map(|endpoint| (None, endpoint)).into_iter().chain(of_members);
+        let new_addresses = services.filter_map(|(ordinal, recorded)| {
+            let name = ordinal.map_or_else(|| self.id.to_string(), |ordinal| name(self.id, ordinal));
+            Some(NewAddress { ordinal, ip: replacement(self.present.get(Kind::Service, &name)?, recorded.ip())? })
+        });
+        let claims = || {
+            let all = status.members.iter();
+            all.filter_map(|record| self.present.get(Kind::PersistentVolumeClaim, &name(self.id, record.ordinal)))
+                .filter(|claim| !claim.is_terminating() && claim.label(DATA) != QUARANTINED)
+        };
+        let must_grow = claims().any(|claim| grown(claim, instance.spec.cluster.disk_size_gb).is_some());
+        ObservedObjects {
+            deleted_claims: self.deleted_claims(layout),
+            obstacle: None,
+            deleted_namespace: self.present.is_namespace_deleted().then(|| self.on.namespace.clone()),
+            new_addresses: new_addresses.collect(),
+            volume_gb: claims().map(size_of).max().filter(|gb| *gb > 0),
+            expansion: if must_grow { Expansion::Pending } else { Expansion::Done },
+        }
+    }
+
+    /// The recorded members whose pod is all that keeps their volume from being destroyed.
+    pub(super) fn deleted_claims(&self, layout: Layout<'_>) -> Vec<u32> {
+        let ordinals = layout.status.members.iter().map(|record| record.ordinal);
+        ordinals.filter(|ordinal| self.present.pod_pins_claim(&name(self.id, ordinal))).collect()
+    }
+
+    /// The changes that are also made while the instance is paused. They disturb no member.
+    pub(super) fn safeguards(&self, layout: Layout<'_>) -> Vec<Change> {
+        let objects = self.present.0.values().filter(|object| !object.is_terminating());
+        let mut all: Vec<Change> = objects.filter_map(|object| self.reowned(object)).collect();
+        if !self.deleted_claims(layout).is_empty() {
+            all.extend(self.keep(self.closed_budget(MEMBER)));
+        }
+        all
+    }
+
+    /// Frees an object from the anchor, which owned it in earlier releases, and gives a pod its controller.
+    fn reowned(&self, object: &Object) -> Option<Change> {
+        let found = object.metadata().owner_references.clone().unwrap_or_default();
+        let is_anchor = |owner: &OwnerReference| owner.kind == "ConfigMap" && owner.name == self.id.as_str();
+        let is_pod = object.kind() == Kind::Pod;
+        let mut wanted = found.clone();
+        if !is_pod {
+            wanted.retain(|owner| !is_anchor(owner));
+        } else if self.present.namespace().is_some() {
+            wanted.retain(|owner| !is_anchor(owner) && owner.kind != "Namespace");
+        }
+        if is_pod && wanted.iter().all(|owner| owner.controller != Some(true)) {
+            wanted.extend(self.controller());
+        }
+        let is_same = wanted.len() == found.len() && wanted.iter().all(|owner| found.contains(owner));
+        (!is_same).then(|| Verb::Own(wanted).of(object))
+    }
+
+    /// Keeps a Service at its recorded address, which is in certificates and peer URLs. A cluster IP cannot be changed, so a
+    /// Service with another one is deleted first.
+    pub(super) fn keep_service(&self, wanted: Object) -> Option<Change> {
+        let recorded = wanted.cluster_ip()?;
+        match self.found(&wanted) {
+            None => Some(Change { verb: Verb::Reclaim, object: wanted }),
+            Some(found) if found.is_terminating() || replacement(found, recorded).is_some() => None,
+            Some(found) if found.cluster_ip() == Some(recorded) => self.keep(wanted),
+            Some(found) => Some(Verb::Delete.of(found)),
+        }
+    }
+}

@@ -1,0 +1,269 @@
+//! A model of Kubernetes for the simulation: garbage collection, claim protection, cluster IPs and UIDs.
+//! The changes that it carries out are the real ones.
+
+use std::{collections::BTreeSet, net::IpAddr};
+
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    certificates::Validity,
+    network::{EndpointKind, OnKubernetes},
+    objects::ObservedObjects,
+};
+use cetcd_runtime::Layout;
+use jiff::Timestamp;
+use k8s_openapi::{api::core::v1::Namespace, apimachinery::pkg::apis::meta::v1::Time};
+
+use crate::{
+    Options,
+    changes::{Change, Heard, Verb, with_any_address},
+    manifests::{Manifests, name},
+    object::{DATA, Kind, MEMBER_DATA, NO_DATA, Object, Present, QUARANTINED, VALIDITY},
+};
+
+/// A deliberate bug that the simulation must catch.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bug {
+    /// cetcd does not see that a claim is terminating.
+    OverlooksDeletedClaims,
+    /// The anchor owns the pods.
+    AnchorOwnsPods,
+}
+
+/// What cetcd knows of the data on a claim.
+#[derive(Debug, Clone, Copy)]
+pub enum Content {
+    /// It has none.
+    Nothing,
+    /// A member may have written to it.
+    Member,
+    /// No pod uses it again.
+    Quarantined,
+}
+
+/// The objects of one instance. Pods start and stop at once.
+#[derive(Debug, Clone)]
+pub struct Model {
+    options: Options,
+    id: InstanceId,
+    on: OnKubernetes,
+    present: Present,
+    bug: Option<Bug>,
+    /// The source of UIDs and addresses.
+    counter: u32,
+    /// The addresses of other Services.
+    foreign: BTreeSet<IpAddr>,
+}
+
+impl Model {
+    /// An empty namespace.
+    pub fn new(id: InstanceId, versions: &[EtcdVersion], bug: Option<Bug>) -> Self {
+        let images = versions.iter().map(|version| (version.clone(), format!("etcd:{version}"))).collect();
+        let on = OnKubernetes { namespace: "etcd".to_owned(), endpoint: EndpointKind::Service };
+        let mut namespace = Object::from(Namespace::default());
+        namespace.metadata_mut().name = Some(on.namespace.clone());
+        let (options, present) = (Options { images, ..Options::default() }, Present::default());
+        let mut model = Self { options, id, on, present, bug, counter: 0, foreign: BTreeSet::new() };
+        if bug != Some(Bug::AnchorOwnsPods) {
+            model.create(namespace);
+        }
+        model
+    }
+
+    /// The changes that cetcd wants to make, as text.
+    pub fn drift(&self, layout: Layout<'_>, now: Timestamp) -> Vec<String> {
+        self.changes(layout, now).iter().map(Change::to_string).collect()
+    }
+
+    /// What cetcd reports to the planner.
+    pub fn observe(&self, layout: Layout<'_>) -> ObservedObjects {
+        self.manifests(&self.seen()).observed(layout)
+    }
+
+    /// Makes the changes that cetcd wants.
+    pub fn apply(&mut self, layout: Layout<'_>, now: Timestamp) {
+        for Change { verb, mut object } in self.changes(layout, now) {
+            match verb {
+                Verb::Create => self.create(object),
+                Verb::Apply => self.replace(object),
+                Verb::Issue => {
+                    let validity = Validity { from: now, until: Timestamp::MAX };
+                    object.annotate(VALIDITY, &serde_json::json!(validity).to_string());
+                    self.replace(object);
+                }
+                Verb::Reclaim => {
+                    let is_taken = |ip| self.foreign.contains(&ip) || self.addresses().any(|own| own == ip);
+                    self.create(if object.cluster_ip().is_some_and(is_taken) {
+                        with_any_address(&object)
+                    } else {
+                        object
+                    });
+                }
+                Verb::Label(label, value) => {
+                    self.edit(object.kind(), object.name(), |found| found.set_label(label, value));
+                }
+                Verb::Own(owners) => {
+                    self.edit(object.kind(), object.name(), |found| {
+                        found.metadata_mut().owner_references = Some(owners);
+                    });
+                }
+                Verb::Patch(fields) | Verb::Grow(fields) => self.edit(object.kind(), object.name(), |found| {
+                    fields.metadata().annotations.iter().flatten().for_each(|(key, value)| found.annotate(key, value));
+                }),
+                // This Kubernetes cannot resize a pod in place.
+                Verb::Resize(..) | Verb::Delete | Verb::ForceDelete => self.remove(object.kind(), object.name(), false),
+            }
+        }
+    }
+
+    /// Labels the claim of a member.
+    pub fn mark(&mut self, ordinal: u32, content: Content) {
+        let value = match content {
+            Content::Nothing => NO_DATA,
+            Content::Member => MEMBER_DATA,
+            Content::Quarantined => QUARANTINED,
+        };
+        self.edit(Kind::PersistentVolumeClaim, &name(&self.id, ordinal), |claim| claim.set_label(DATA, value));
+    }
+
+    /// The UID of a member's pod.
+    pub fn pod(&self, ordinal: u32) -> Option<String> {
+        Some(self.of_member(Kind::Pod, ordinal)?.uid().to_owned())
+    }
+
+    /// The UID of a member's claim.
+    pub fn claim(&self, ordinal: u32) -> Option<String> {
+        Some(self.of_member(Kind::PersistentVolumeClaim, ordinal)?.uid().to_owned())
+    }
+
+    /// Whether a member's claim exists and is not terminating.
+    pub fn keeps_claim(&self, ordinal: u32) -> bool {
+        self.of_member(Kind::PersistentVolumeClaim, ordinal).is_some_and(|claim| !claim.is_terminating())
+    }
+
+    /// The cluster IP of a member's Service, or of the endpoint's.
+    pub fn address(&self, ordinal: Option<u32>) -> Option<IpAddr> {
+        let service = ordinal.map_or_else(|| self.id.to_string(), |ordinal| name(&self.id, ordinal));
+        self.present.get(Kind::Service, &service)?.cluster_ip()
+    }
+
+    /// Deletes a member's claim.
+    pub fn delete_claim(&mut self, ordinal: u32, foreground: bool) {
+        self.remove(Kind::PersistentVolumeClaim, &name(&self.id, ordinal), foreground);
+    }
+
+    /// Deletes a member's pod.
+    pub fn delete_pod(&mut self, ordinal: u32) {
+        self.remove(Kind::Pod, &name(&self.id, ordinal), false);
+    }
+
+    /// Deletes one object that is neither a pod nor a claim, chosen by `choice`. Returns its kind.
+    pub fn delete_other(&mut self, choice: usize, foreground: bool) -> String {
+        let kinds = [Kind::ConfigMap, Kind::NetworkPolicy, Kind::PodDisruptionBudget, Kind::Service, Kind::Secret];
+        let kind = kinds[choice % kinds.len()];
+        let names: Vec<String> = self.present.all(kind).map(|object| object.name().to_owned()).collect();
+        if let Some(name) = names.get(choice / kinds.len() % names.len().max(1)) {
+            self.remove(kind, name, foreground);
+        }
+        format!("{kind:?}")
+    }
+
+    /// Recreates every Service with a new UID and address, as a restore of the namespace does. `is_taken` decides for each
+    /// former address whether another Service gets it.
+    pub fn recreate_services(&mut self, mut is_taken: impl FnMut() -> bool) {
+        for mut service in self.present.all(Kind::Service).cloned().collect::<Vec<_>>() {
+            self.foreign.extend(service.cluster_ip().filter(|_| is_taken()));
+            self.remove(Kind::Service, service.name(), false);
+            if let Object::Service(typed) = &mut service {
+                typed.spec.get_or_insert_default().cluster_ip = None;
+            }
+            self.create(service);
+        }
+    }
+
+    fn of_member(&self, kind: Kind, ordinal: u32) -> Option<&Object> {
+        self.present.get(kind, &name(&self.id, ordinal))
+    }
+
+    fn addresses(&self) -> impl Iterator<Item = IpAddr> {
+        self.present.all(Kind::Service).filter_map(Object::cluster_ip)
+    }
+
+    fn manifests<'a>(&'a self, present: &'a Present) -> Manifests<'a> {
+        Manifests { options: &self.options, id: &self.id, on: &self.on, present }
+    }
+
+    fn seen(&self) -> Present {
+        let mut seen = self.present.clone();
+        if self.bug == Some(Bug::OverlooksDeletedClaims) {
+            for mut claim in self.present.all(Kind::PersistentVolumeClaim).cloned() {
+                claim.metadata_mut().deletion_timestamp = None;
+                seen.insert(claim);
+            }
+        }
+        seen
+    }
+
+    fn changes(&self, layout: Layout<'_>, now: Timestamp) -> Vec<Change> {
+        let answering = self.present.all(Kind::Pod).map(|pod| pod.name().to_owned()).collect();
+        self.manifests(&self.seen()).changes(layout, &Heard { answering, proxies: None }, now)
+    }
+
+    fn create(&mut self, mut object: Object) {
+        if self.present.get(object.kind(), object.name()).is_some() {
+            return;
+        }
+        self.counter += 1;
+        object.metadata_mut().uid = Some(self.counter.to_string());
+        match &mut object {
+            Object::Service(service) => {
+                let [_, _, high, low] = self.counter.to_be_bytes();
+                service.spec.get_or_insert_default().cluster_ip.get_or_insert(format!("10.96.{high}.{low}"));
+            }
+            Object::Pod(pod) => pod.spec.get_or_insert_default().node_name = Some("node".to_owned()),
+            _ => {}
+        }
+        self.present.insert(object);
+    }
+
+    fn replace(&mut self, mut object: Object) {
+        match self.present.get(object.kind(), object.name()) {
+            Some(found) => {
+                object.metadata_mut().uid = Some(found.uid().to_owned());
+                self.present.insert(object);
+            }
+            None => self.create(object),
+        }
+    }
+
+    fn edit(&mut self, kind: Kind, name: &str, edit: impl FnOnce(&mut Object)) {
+        if let Some(mut object) = self.present.get(kind, name).cloned() {
+            edit(&mut object);
+            self.present.insert(object);
+        }
+    }
+
+    /// Deletes an object and its dependents. A claim stays until its pod is gone, and so do its dependents, unless the deletion
+    /// is in the foreground.
+    fn remove(&mut self, kind: Kind, name: &str, foreground: bool) {
+        let Some(uid) = self.present.get(kind, name).map(|object| object.uid().to_owned()) else { return };
+        let is_protected = kind == Kind::PersistentVolumeClaim && self.present.get(Kind::Pod, name).is_some();
+        if is_protected {
+            self.edit(kind, name, |claim| claim.metadata_mut().deletion_timestamp = Some(Time(Timestamp::UNIX_EPOCH)));
+        } else {
+            self.present.0.remove(&(kind, name.to_owned()));
+        }
+        if foreground || !is_protected {
+            let is_owned =
+                |object: &Object| object.metadata().owner_references.iter().flatten().any(|owner| owner.uid == uid);
+            let dependents: Vec<_> =
+                self.present.0.iter().filter(|(_, object)| is_owned(object)).map(|(key, _)| key.clone()).collect();
+            for (kind, name) in dependents {
+                self.remove(kind, &name, foreground);
+            }
+        }
+        if kind == Kind::Pod && self.present.get(Kind::PersistentVolumeClaim, name).is_some_and(Object::is_terminating)
+        {
+            self.remove(Kind::PersistentVolumeClaim, name, false);
+        }
+    }
+}

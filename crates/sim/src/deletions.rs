@@ -1,0 +1,292 @@
+//! Scenarios in which someone deletes Kubernetes objects of every kind at random moments, also during changes.
+//!
+//! The properties: no acknowledged write is lost, cetcd never destroys the volume of a member, garbage collection never ends
+//! one, and the instance becomes healthy again without help. The user spares the last copies: pods are deleted only if that
+//! leaves a majority of the voters with their volumes.
+
+use std::{
+    collections::BTreeMap,
+    net::{IpAddr, Ipv4Addr},
+    sync::Arc,
+};
+
+use async_trait::async_trait;
+use cetcd_controller::World;
+use cetcd_core::{
+    InstanceId, instance::Security, objects::ObservedObjects, observed::Drift, operation::OperationKind, quorum::quorum,
+};
+use cetcd_runtime::{Error, Layout, Objects};
+pub use cetcd_runtime_kubernetes::model::Bug;
+use cetcd_runtime_kubernetes::model::{Content, Model};
+use futures::executor::block_on;
+
+use crate::{
+    Change, Flaw, Schedule, Sim, Wanted,
+    fakes::{VERSIONS, refused},
+    nodes::SimObjects,
+    sim::State,
+};
+
+/// How many things happen in a scenario.
+const EVENTS: usize = 12;
+/// How long an instance may take to become healthy, in milliseconds.
+const BOUND: i64 = 600_000;
+
+/// How often each event happened, by name.
+pub type Counts = BTreeMap<String, u64>;
+
+/// Runs the scenario of `seed`. The error names the seed and the first violation.
+pub fn run(seed: u64, bug: Option<Bug>, counts: &mut Counts) -> Result<(), String> {
+    let outcome = Scenario::begin(seed, bug).and_then(|mut scenario| {
+        for _ in 0..EVENTS {
+            *counts.entry(scenario.disturb()).or_default() += 1;
+            scenario.pass_a_while()?;
+        }
+        scenario.finish()?;
+        let state = scenario.sim.state();
+        let backups = state.audit.snapshots.values().filter(|snapshot| snapshot.name.starts_with("emergency-"));
+        *counts.entry("emergency backup".to_owned()).or_default() += backups.count() as u64;
+        Ok(())
+    });
+    outcome.map_err(|violation| format!("deletions seed {seed}: {violation}"))
+}
+
+/// Who changes objects.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Actor {
+    Cetcd,
+    /// A user who deletes a pod or a claim.
+    User,
+    /// The garbage collector, after a user deleted anything else.
+    Collector,
+}
+
+impl State {
+    /// Changes the objects, and lets processes and data follow.
+    fn change_objects<T: Default>(&mut self, id: &InstanceId, actor: Actor, change: impl FnOnce(&mut Model) -> T) -> T {
+        let Some(before) = self.host.kubernetes.clone() else { return T::default() };
+        let mut after = before.clone();
+        let result = change(&mut after);
+        for ordinal in self.host.of(id).map(|(ordinal, _)| ordinal).collect::<Vec<_>>() {
+            let (key, now) = ((id.clone(), ordinal), self.now);
+            if before.pod(ordinal) != after.pod(ordinal) {
+                if actor == Actor::Collector {
+                    self.host.violations.push(format!("garbage collection ends member {ordinal}"));
+                }
+                self.host.end(id, ordinal, now);
+            }
+            if before.claim(ordinal) != after.claim(ordinal) {
+                if actor == Actor::Cetcd && self.host.members[&key].has_data() && self.is_listed(id, ordinal) {
+                    self.host.violations.push(format!("cetcd destroys the volume of member {ordinal}"));
+                }
+                self.host.members.remove(&key);
+            }
+            if after.pod(ordinal).is_none() && self.host.members.contains_key(&key) {
+                let since = self.clock();
+                self.unreachable.entry(key).or_insert(since);
+            } else {
+                self.unreachable.remove(&key);
+            }
+        }
+        self.host.kubernetes = Some(after);
+        self.route_services(id);
+        self.host.fault(id);
+        result
+    }
+
+    /// A member is reached at the address of its Service, whatever it was started with.
+    fn route_services(&mut self, id: &InstanceId) {
+        let Some(kubernetes) = self.host.kubernetes.take() else { return };
+        for (ordinal, member) in self.host.of_mut(id) {
+            let nowhere = IpAddr::from(Ipv4Addr::from(ordinal));
+            let ip = kubernetes.address(Some(ordinal)).unwrap_or(nowhere);
+            if let Some(launch) = &mut member.launch {
+                launch.client.set_ip(ip);
+                launch.peer.set_ip(ip);
+            }
+        }
+        self.host.kubernetes = Some(kubernetes);
+    }
+
+    /// Whether a majority of the voters keeps its data if this member loses its own, now and after the next removal.
+    fn can_lose(&self, id: &InstanceId, ordinal: u32) -> bool {
+        let Some(cluster) = self.host.clusters.get(id) else { return false };
+        let others = self.host.of(id).filter(|(other, _)| *other != ordinal).filter_map(|(_, member)| member.data);
+        let holders = others.filter(|data| cluster.has_voter(data.id)).count();
+        let size = self.audit.instances.get(id).map_or(0, |instance| instance.spec.cluster.size);
+        let is_recovering = self.audit.status.get(id).is_none_or(|status| status.quorum.describe().is_some());
+        size > 1
+            && holders >= quorum(cluster.voters())
+            && holders + 1 >= cluster.voters()
+            && !is_recovering
+            && !self.host.is_astray(id)
+    }
+}
+
+/// The objects as the controller sees them.
+struct ModelObjects(Sim, InstanceId);
+
+#[async_trait]
+impl Objects for ModelObjects {
+    fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
+        let state = self.0.state();
+        let changes = state.host.kubernetes.as_ref()?.drift(layout, state.clock());
+        (!changes.is_empty()).then(|| Drift { objects: changes.join(", "), is_due: true })
+    }
+
+    fn observe(&self, layout: Layout<'_>) -> ObservedObjects {
+        self.0.state().host.kubernetes.as_ref().map(|model| model.observe(layout)).unwrap_or_default()
+    }
+
+    fn draining(&self) -> Vec<u32> {
+        Vec::new()
+    }
+
+    async fn apply(&self, layout: Layout<'_>) -> Result<(), Error> {
+        let apply = |state: &mut State| {
+            let now = state.clock();
+            state.change_objects(&self.1, Actor::Cetcd, |model| model.apply(layout, now));
+            Ok(())
+        };
+        self.0.effect("apply objects".to_owned(), apply, |_| refused("apply objects".to_owned())).await
+    }
+
+    async fn abandon(&self, ordinal: u32, label: &str) -> Result<(), Error> {
+        SimObjects(self.0.clone(), self.1.clone()).abandon(ordinal, label).await?;
+        self.0.state().change_objects(&self.1, Actor::Cetcd, |model| model.mark(ordinal, Content::Quarantined));
+        Ok(())
+    }
+}
+
+struct Scenario {
+    sim: Sim,
+    schedule: Schedule,
+    id: InstanceId,
+    /// The last write that was acknowledged.
+    acknowledged: u64,
+}
+
+impl Scenario {
+    fn begin(seed: u64, bug: Option<Bug>) -> Result<Self, String> {
+        let sim = Sim::new(seed, Flaw::None, false);
+        let (size, security) = ([1, 3][usize::from(seed % 2 == 1)], Security::default());
+        let wanted = Wanted { id: None, size, old: false, security, password: false, backup_seconds: 3600 };
+        let id = block_on(sim.client().create(&wanted)).map_err(|error| error.to_string())?;
+        sim.state().host.kubernetes = Some(Model::new(id.clone(), &VERSIONS, bug));
+        let world = World { objects: Some(Arc::new(ModelObjects(sim.clone(), id.clone()))), ..sim.world() };
+        let schedule = Schedule::through(&sim, world).keeping_backups();
+        let mut scenario = Self { sim, schedule, id, acknowledged: 0 };
+        scenario.finish()?;
+        Ok(scenario)
+    }
+
+    /// Lets one thing happen, and returns its name.
+    fn disturb(&mut self) -> String {
+        let (id, mut state) = (&self.id, self.sim.state());
+        let members: Vec<u32> = state.host.of(id).map(|(ordinal, _)| ordinal).collect();
+        let (ordinal, foreground) = (state.rng.pick(&members).unwrap_or_default(), state.rng.chance(500));
+        let keeps = |state: &State, ordinal| state.host.kubernetes.as_ref().is_some_and(|k| k.keeps_claim(ordinal));
+        let has_pod = |state: &State, ordinal| state.host.kubernetes.as_ref().is_some_and(|k| k.pod(ordinal).is_some());
+        let name = match state.rng.below(13) {
+            0..=3 => {
+                let choice = usize::try_from(state.rng.below(1000)).unwrap_or_default();
+                return state.change_objects(id, Actor::Collector, |model| model.delete_other(choice, foreground));
+            }
+            4 if has_pod(&state, ordinal) || state.can_lose(id, ordinal) => {
+                state.change_objects(id, Actor::User, |model| model.delete_claim(ordinal, foreground));
+                "claim"
+            }
+            5 if members.iter().all(|ordinal| has_pod(&state, *ordinal)) => {
+                for ordinal in members {
+                    state.change_objects(id, Actor::User, |model| model.delete_claim(ordinal, foreground));
+                }
+                "all claims"
+            }
+            6 if keeps(&state, ordinal) || state.can_lose(id, ordinal) => {
+                state.change_objects(id, Actor::User, |model| model.delete_pod(ordinal));
+                "pod"
+            }
+            7 => {
+                let (odds, mut rng) = (state.rng.pick(&[0, 500, 1000]).unwrap_or_default(), state.rng.clone());
+                state.change_objects(id, Actor::Collector, |model| model.recreate_services(|| rng.chance(odds)));
+                "all Services"
+            }
+            8 => {
+                drop(state);
+                self.schedule.crash();
+                "crash"
+            }
+            9 => {
+                let now = state.now;
+                state.host.end(id, ordinal, now);
+                state.host.fault(id);
+                "etcd exits"
+            }
+            _ => {
+                let size = state.audit.instances.get(id).map_or(1, |instance| instance.spec.cluster.size);
+                let memory = u32::try_from(state.rng.between(2, 16)).unwrap_or(2);
+                let restart = Change::Operate(OperationKind::RestartMembers, None);
+                let changes = [restart, Change::Upgrade, Change::Configure(memory, size), Change::Configure(memory, 3)];
+                let change = state.rng.pick(&changes).unwrap_or(Change::Upgrade);
+                drop(state);
+                if block_on(self.sim.client().change(id, &change)).is_ok() { "change" } else { "refused change" }
+            }
+        };
+        name.to_owned()
+    }
+
+    /// Lets a few steps of the controller pass, or several seconds.
+    fn pass_a_while(&mut self) -> Result<(), String> {
+        let end = {
+            let mut state = self.sim.state();
+            let longest = state.rng.pick(&[30, 1000, 10_000]).unwrap_or_default();
+            state.now + state.rng.below(longest).cast_signed()
+        };
+        while self.sim.state().now < end {
+            self.step()?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the instance is healthy, on claims that stay and at the addresses of its Services.
+    fn finish(&mut self) -> Result<(), String> {
+        let deadline = self.sim.state().now + BOUND;
+        self.schedule.observe_again();
+        loop {
+            self.step()?;
+            let is_late = self.sim.state().now >= deadline;
+            if !is_late && !self.schedule.has_converged() {
+                continue;
+            }
+            match self.unfinished() {
+                None => return Ok(()),
+                Some(how) if is_late => return Err(format!("the instance {how}")),
+                Some(_) => {}
+            }
+        }
+    }
+
+    fn unfinished(&self) -> Option<String> {
+        let state = self.sim.state();
+        let (status, model) = state.audit.status.get(&self.id).zip(state.host.kubernetes.as_ref())?;
+        let is_in_place = model.address(None) == status.endpoint.map(|endpoint| endpoint.ip())
+            && status.members.iter().all(|record| {
+                model.keeps_claim(record.ordinal) && model.address(Some(record.ordinal)) == Some(record.client.ip())
+            });
+        let how =
+            state.unsettled(&self.id).or_else(|| (!is_in_place).then(|| "differs from its objects".to_owned()))?;
+        Some(format!("{how}; it is at {:?}", status.activity))
+    }
+
+    fn step(&mut self) -> Result<(), String> {
+        self.schedule.step();
+        let mut state = self.sim.state();
+        state.route_services(&self.id);
+        let acknowledged = state.host.clusters.get(&self.id).map_or(0, |cluster| cluster.acknowledged);
+        if acknowledged < std::mem::replace(&mut self.acknowledged, acknowledged) {
+            return Err("an acknowledged write is lost".to_owned());
+        }
+        drop(state);
+        self.sim.violations().into_iter().next().map_or(Ok(()), Err)
+    }
+}

@@ -1,0 +1,30 @@
+//! Kubernetes objects that are deleted at any moment.
+
+use cetcd_sim::deletions::{self, Bug, Counts};
+
+#[test]
+fn deleting_any_object_loses_no_acknowledged_write() {
+    let mut counts = Counts::default();
+    for seed in 0..12 {
+        deletions::run(seed, None, &mut counts).unwrap();
+    }
+    let kinds = ["ConfigMap", "NetworkPolicy", "PodDisruptionBudget", "Service", "Secret", "claim", "pod"];
+    for event in kinds.into_iter().chain(["all claims", "all Services", "change", "emergency backup"]) {
+        assert!(counts.get(event).is_some_and(|count| *count > 0), "{event} is missing from {counts:?}");
+    }
+}
+
+fn is_caught(bug: Bug, violation: &str) -> bool {
+    let run = |seed| deletions::run(seed, Some(bug), &mut Counts::default());
+    (0..30).any(|seed| run(seed).is_err_and(|error| error.contains(violation)))
+}
+
+#[test]
+fn overlooking_a_deleted_claim_is_caught() {
+    assert!(is_caught(Bug::OverlooksDeletedClaims, "cetcd destroys the volume"));
+}
+
+#[test]
+fn pods_owned_by_the_anchor_are_caught() {
+    assert!(is_caught(Bug::AnchorOwnsPods, "garbage collection ends member"));
+}
