@@ -418,6 +418,19 @@ export interface DeleteUserResponse {
   RequestId: string
 }
 
+export interface DescribeEtcdAttachmentRequest {
+  InstanceId: string
+}
+
+export interface DescribeEtcdAttachmentResponse {
+  Endpoints: string[]
+  ClusterId: string
+  User?: string | null
+  CertExpiresAt?: string | null
+  CaExpiresAt?: string | null
+  RequestId: string
+}
+
 export interface DescribeEtcdAuditLogRequest {
   InstanceId?: string | null
   User?: string | null
@@ -1501,6 +1514,7 @@ export interface Actions {
   DeletePolicy: { request: DeletePolicyRequest; response: DeletePolicyResponse }
   DeleteRole: { request: DeleteRoleRequest; response: DeleteRoleResponse }
   DeleteUser: { request: DeleteUserRequest; response: DeleteUserResponse }
+  DescribeEtcdAttachment: { request: DescribeEtcdAttachmentRequest; response: DescribeEtcdAttachmentResponse }
   DescribeEtcdAuditLog: { request: DescribeEtcdAuditLogRequest; response: DescribeEtcdAuditLogResponse }
   DescribeEtcdAvailableVersions: { request: DescribeEtcdAvailableVersionsRequest; response: DescribeEtcdAvailableVersionsResponse }
   DescribeEtcdBackups: { request: DescribeEtcdBackupsRequest; response: DescribeEtcdBackupsResponse }

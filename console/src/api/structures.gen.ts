@@ -245,6 +245,7 @@ export interface EtcdMember {
 
 export interface EtcdMemberState {
   Name: string
+  EtcdName?: string | null
   Zone: string
   Status: string
   Endpoint: string

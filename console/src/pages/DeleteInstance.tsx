@@ -3,6 +3,7 @@ import type { Etcd } from '../api/types'
 import { useT } from '../i18n'
 import { Confirm } from '../ui/Confirm'
 import { Alert } from '../ui/Notice'
+import { isExternal } from './external/external'
 
 interface Props {
   instance: Etcd
@@ -27,11 +28,12 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       </Confirm>
     )
   }
+  const detaches = isExternal(instance)
   return (
     <Confirm
-      title={t('delete.title', { name: instance.Name })}
+      title={t(detaches ? 'external.detachTitle' : 'delete.title', { name: instance.Name })}
       name={instance.Name}
-      action={t('delete.confirm')}
+      action={t(detaches ? 'external.detach' : 'delete.confirm')}
       danger
       onClose={onClose}
       onConfirm={async () => {
@@ -39,7 +41,7 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
         onDeleted?.()
       }}
     >
-      <Alert theme="warning" message={t('delete.lost', { id, members: instance.Members?.length ?? 0 })} />
+      <Alert theme="warning" message={detaches ? t('external.detachHint') : t('delete.lost', { id, members: instance.Members?.length ?? 0 })} />
     </Confirm>
   )
 }

@@ -5,6 +5,8 @@ import type { Etcd, EtcdHealthSummary } from '../api/types'
 import { useT } from '../i18n'
 import { addressesOf } from './addresses'
 import { AddressList } from './AddressList'
+import { AttachCluster } from './external/AttachCluster'
+import { isExternal } from './external/external'
 import { fleet, grade, GRADES, ORDERS, type Row } from './fleet'
 import { isUnobserved } from './health'
 import { bytes } from './snapshots/backups'
@@ -29,6 +31,7 @@ export function InstancesPage() {
   const search = useSearch({ from: '/shell/instances' })
   const navigate = useNavigate({ from: '/instances' })
   const [page, setPage] = useState(0)
+  const [attaching, setAttaching] = useState(false)
   const all = instances.data
   const summaries = useSummaries()
   const rows = useMemo(() => fleet(all ?? [], summaries ?? [], search.order), [all, summaries, search.order])
@@ -52,7 +55,11 @@ export function InstancesPage() {
         <Link to="/instances/new" className="button-link heading-action">
           {t('instances.create')}
         </Link>
+        <Button variant="outline" onClick={() => setAttaching(true)}>
+          {t('external.attach')}
+        </Button>
       </div>
+      {attaching && <AttachCluster onClose={() => setAttaching(false)} />}
       {instances.error && <Failure error={instances.error} retry={() => void instances.refetch()} />}
       {instances.isPending && <Waiting />}
       {all?.length === 0 && (
@@ -172,6 +179,7 @@ function Instances({ rows }: { rows: Row[] }) {
                   {instance.Name}
                 </Link>
                 <div className="quiet mono small">{instance.InstanceId}</div>
+                {isExternal(instance) && <span className="pill">{t('external.label')}</span>}
               </>
             ),
           },
@@ -191,7 +199,7 @@ function Instances({ rows }: { rows: Row[] }) {
             ),
           },
         ]}
-        actions={(instance) => (
+        actions={(instance) => !isExternal(instance) && (
           <RowButton
             className="row-link"
             aria-label={t('instances.connectTo', { name: instance.Name })}
@@ -206,6 +214,7 @@ function Instances({ rows }: { rows: Row[] }) {
 }
 
 function Addresses({ instance }: { instance: Row }) {
+  if (isExternal(instance)) return <span className="mono small pre">{instance.Endpoint?.replaceAll(',', '\n')}</span>
   const addresses = addressesOf(instance.Endpoint, instance.health?.PublicEndpoint, location.hostname)
   return addresses.length > 0 ? <AddressList addresses={addresses} /> : <span className="quiet">–</span>
 }

@@ -27,6 +27,9 @@ pub struct Alert {
     pub since: Timestamp,
     /// Why.
     pub reason: String,
+    /// Whether the cluster is external, which changes the advice.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub external: bool,
 }
 
 impl Alert {
@@ -41,6 +44,7 @@ impl Alert {
             severity: condition.severity(),
             since: condition.since,
             reason: condition.reason.english(),
+            external: !instance.spec.hosting.is_hosted(),
         }
     }
 

@@ -60,7 +60,7 @@ fn described(alert: &Alert, end: &str, url: &str) -> Value {
             "severity": alert.severity.as_str(),
         },
         "annotations": {
-            "advice": for_instance(alert.kind.advice()[0], &alert.instance),
+            "advice": for_instance(alert.kind.advice_for(alert.external)[0], &alert.instance),
             "description": alert.reason,
             "name": alert.name,
             "runbook": format!("docs/runbooks.md#{}", alert.kind.as_str().to_ascii_lowercase()),

@@ -1,6 +1,16 @@
 //! Enumerations that requests use.
 
 enumeration! {
+    /// An etcd alarm.
+    AlarmType {
+        /// A member has exhausted its backend quota.
+        NoSpace = "NOSPACE",
+        /// Members hold different data.
+        Corrupt = "CORRUPT",
+    }
+}
+
+enumeration! {
     /// Billing mode of an instance. cetcd records it but collects no payment.
     ChargeType {
         /// Billed by the hour, after use.

@@ -266,6 +266,10 @@ fn check_new_settings(client: &Client, document: &Value) -> Result<()> {
 }
 
 fn check_existing(client: &Client, document: &Value, instance: &Reply<Etcd>) -> Result<(Target, Plan)> {
+    if crate::attach::is_external(instance) {
+        inform!("{}: skipped, because it is an external cluster.", instance.instance_id);
+        return Ok((Target::Existing(instance.instance_id.clone()), Plan::default()));
+    }
     let (id, in_force) = (&instance.instance_id, in_force(client, instance)?);
     ensure!(
         in_force[DescribeEtcdConfigurationResponse::FIELD.applied.name] == true,

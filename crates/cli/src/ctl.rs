@@ -34,6 +34,11 @@ pub struct Ctl {
 pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     let client = &Client::open(global)?;
     let instance = client.instance(&ctl.id)?;
+    anyhow::ensure!(
+        !super::attach::is_external(&instance),
+        "{} is an external cluster, and cetcd does not hand out its credentials. Run etcdctl with your own",
+        ctl.id
+    );
     let version: EtcdVersion = instance.version.parse()?;
     // Any user of the API runs this command, also one who may not read the service's data directory.
     let is_operator = global.context.is_none() && std::fs::read_dir(global.data_dir()).is_ok();

@@ -19,12 +19,12 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 8] = [
-    ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
+    ("Get started", &["serve", "login", "create", "attach", "credentials", "ctl", "console"]),
     ("Inspect", &["status", "list", "get", "members", "top", "alarm", "events", "logs", "tasks", "wait"]),
     ("Change", &["apply", "diff", "resize", "upgrade", "modify", "settings", "cancel", "protect", "delete"]),
     (
         "Maintain and repair",
-        &["restart", "move-leader", "defrag", "compact", "pause", "resume", "recover", "doctor", "report"],
+        &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor", "report"],
     ),
     ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence"]),
     ("Control access", &["auth", "internet", "access", "account", "key", "audit"]),

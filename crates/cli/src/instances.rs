@@ -8,9 +8,9 @@ use std::{
 use anyhow::{Result, bail};
 use cetcd_api::{
     actions::{
-        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdHealthRequest,
-        DescribeEtcdHealthSummaryRequest, DescribeEtcdInstancesRequest, DescribeEtcdInternetRequest,
-        DisableEtcdInstanceDeletionProtectionRequest,
+        DeleteEtcdInstanceRequest, DescribeEtcdAttachmentRequest, DescribeEtcdBackupsRequest,
+        DescribeEtcdHealthRequest, DescribeEtcdHealthSummaryRequest, DescribeEtcdInstancesRequest,
+        DescribeEtcdInternetRequest, DisableEtcdInstanceDeletionProtectionRequest,
     },
     structures::{Etcd, EtcdHealthSummary},
 };
@@ -19,6 +19,7 @@ use serde_json::json;
 
 use super::{
     address::{self, Addresses},
+    attach::{is_external, marked},
     client::{Client, Error, filter},
     follow::repeat,
     output::{Format, cell, cells, inform, pick, print, print_all, print_streamed, say, text},
@@ -105,7 +106,8 @@ fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
         // A server of an earlier release does not send the field.
         let is_reported = summary.is_some_and(|one| one.json().get(one.name_of(|f| f.public_endpoint)).is_some());
         let public = addresses.public().unwrap_or(if is_reported { "-" } else { "unknown" });
-        let row = [health, addresses.reachable().unwrap_or_default(), public];
+        let health = marked(instance, health);
+        let row = [health.as_str(), addresses.reachable().unwrap_or_default(), public];
         cells.insert(instance.instance_id.clone(), row.map(str::to_owned));
     }
     Ok(cells)
@@ -132,16 +134,29 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
     data["Health"] = pick!(health; healthy, conditions, activity, shared_hosts).into_iter().collect();
     data["Internet"] =
         pick!(internet; enabled, open, endpoint, address_detected, allowed_networks, reason).into_iter().collect();
+    let attachment = is_external(&instance)
+        .then(|| client.call(&DescribeEtcdAttachmentRequest { instance_id: id.into() }))
+        .transpose()?;
+    let attachment = attachment.map(|one| pick!(one; cluster_id, user, cert_expires_at, ca_expires_at));
+    if let Some(fields) = &attachment {
+        data["Attachment"] = fields.iter().cloned().collect();
+    }
     if format == Format::Table {
         let fields =
             pick!(instance; instance_id, name, description, status, version, vpc_id, endpoint, deletion_protection);
         let addresses = Addresses::new(&instance, Some(&internet), address::is_on_server(client));
         for (name, value) in fields {
-            let is_endpoint = name == instance.name_of(|f| f.endpoint);
+            let is_endpoint = name == instance.name_of(|f| f.endpoint) && attachment.is_none();
             say!(
                 "{name:20}{}",
                 if is_endpoint { addresses.describe() } else { super::output::one_line(&text(&value)) }
             )?;
+        }
+        if let Some(fields) = &attachment {
+            say!("{:20}{}", "Hosting", cetcd_core::external::LABEL)?;
+            for (name, value) in fields.iter().filter(|(_, value)| !value.is_null()) {
+                say!("{name:20}{}", super::output::one_line(&text(value)))?;
+            }
         }
         if internet.enabled {
             let networks = internet.allowed_networks.as_deref().unwrap_or_default().join(", ");
@@ -164,6 +179,8 @@ pub fn get(client: &Client, get: &Get, format: Format) -> Result<()> {
 
 /// Deletes an instance and waits until nothing of it is left.
 pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
+    // A caller may be allowed to delete an instance without being allowed to describe it.
+    let is_detached = client.instance(&delete.id).is_ok_and(|instance| is_external(&instance));
     if delete.unprotect {
         client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
     }
@@ -189,7 +206,11 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
         }
         std::thread::park_timeout(POLL_EVERY);
     }
-    inform!("Deleted {} in {:.1} s", delete.id, began.elapsed().as_secs_f64());
+    if is_detached {
+        inform!("Detached {}. The cluster was not changed, and cetcd no longer monitors it or backs it up.", delete.id);
+    } else {
+        inform!("Deleted {} in {:.1} s", delete.id, began.elapsed().as_secs_f64());
+    }
     report_backups_left(client, &delete.id);
     Ok(())
 }

@@ -6,6 +6,7 @@ mod address;
 mod api;
 mod apply;
 mod arguments;
+mod attach;
 mod audit;
 mod auth;
 mod background;
@@ -193,6 +194,10 @@ enum Command {
     },
     /// Create an instance (an etcd cluster) and wait until it is running
     Create(create::Create),
+    /// Monitor and back up an etcd cluster that runs elsewhere
+    Attach(attach::Attach),
+    /// Disarm a NOSPACE or CORRUPT alarm of an attached cluster
+    Disarm(attach::Disarm),
     /// List instances
     #[command(visible_alias = "ls")]
     List(instances::List),
@@ -282,7 +287,7 @@ enum Command {
     Versions(offers::Versions),
     /// List the subnets available for members
     Subnets,
-    /// Delete an instance and wait until it is gone
+    /// Delete an instance and wait until it is gone. An attached cluster is only detached
     Delete(instances::Delete),
     /// List API actions, print the API schema, or call an action
     #[command(subcommand)]
@@ -424,6 +429,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Key(key) => keys::run(&global, key)?,
         Command::Api(api) => api::run(&global, api)?,
         Command::Create(create) => create::run(&Client::open(&global)?, create, global.output)?,
+        Command::Attach(attach) => attach::attach(&Client::open(&global)?, &attach, global.output)?,
+        Command::Disarm(disarm) => attach::disarm(&Client::open(&global)?, &disarm)?,
         Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,

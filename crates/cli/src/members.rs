@@ -65,7 +65,7 @@ pub enum Inspect {
         #[arg(long, short)]
         watch: bool,
     },
-    /// Show etcd alarms. cetcd disarms an alarm once its cause is resolved
+    /// Show etcd alarms. cetcd disarms those of a hosted instance once their cause is resolved
     Alarm {
         /// Name or ID of the instance
         id: String,
@@ -101,7 +101,9 @@ pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
 
 /// Prints what DescribeEtcdMembers answered.
 pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format) -> Result<()> {
-    let headings = ["member", "status", "role", "behind", "database", "version", "zone"];
+    let is_external = answer.members.iter().flatten().any(|member| member.etcd_name.is_some());
+    let headings =
+        ["member", "status", "role", "behind", "database", "version", if is_external { "etcd name" } else { "zone" }];
     print_items(
         format,
         answer,
@@ -109,6 +111,7 @@ pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format
         headings,
         |member| {
             let [name, status, role, lag, version, zone] = cells!(member; name, status, role, lag, version, zone);
+            let zone = member.etcd_name.clone().unwrap_or(zone);
             [name, status, role, lag, member.database_size.map_or_else(|| "unknown".to_owned(), size), version, zone]
         },
     )

@@ -23,6 +23,13 @@ pub fn new_from_stdin() -> Result<SecretString> {
     Ok(password.into())
 }
 
+/// Reads an existing password from the first line of standard input. It may contain any character.
+pub fn existing_from_stdin() -> Result<String> {
+    let text = cetcd_text::read_line_from(io::stdin(), "standard input", limits::SECRET)?;
+    let password = text.lines().next().filter(|line| !line.is_empty());
+    Ok(password.context("standard input contains no password on its first line")?.to_owned())
+}
+
 /// Reads a new password from a variable. Returns `None` if the variable is unset or empty.
 pub fn new_from_variable(name: &str) -> Result<Option<String>> {
     let Some(password) = from_variable(name)?.filter(|password| !password.is_empty()) else { return Ok(None) };
@@ -36,7 +43,7 @@ pub fn for_snapshots(user: Option<&str>) -> Result<Option<String>> {
 }
 
 /// `$(cat FILE)` keeps the file's byte-order mark and the CR of its last line.
-fn from_variable(name: &str) -> Result<Option<String>> {
+pub fn from_variable(name: &str) -> Result<Option<String>> {
     let Some(value) = env::var_os(name) else { return Ok(None) };
     let text = value.to_str().with_context(|| format!("{name} must be UTF-8 text"))?;
     Ok(Some(text.trim_start_matches('\u{feff}').trim_end_matches(['\r', '\n']).to_owned()))

@@ -55,8 +55,8 @@ mod tests {
     #[test]
     fn the_next_command_of_every_condition_is_one_that_the_command_line_takes() {
         let id = InstanceId::parse("etcd-abcd1234").unwrap();
-        for kind in ConditionKind::ALL {
-            let line = kind.next_command(&id).replace("GB", "40");
+        for (kind, is_external) in ConditionKind::ALL.into_iter().flat_map(|kind| [(kind, false), (kind, true)]) {
+            let line = kind.next_command_for(&id, is_external).replace("GB", "40");
             help::command().try_get_matches_from(line.split(' ')).unwrap_or_else(|error| panic!("{line}: {error}"));
         }
     }

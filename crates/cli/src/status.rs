@@ -19,6 +19,7 @@ use clap::ValueEnum;
 use serde_json::{Value, json};
 
 use super::{
+    attach::marked,
     change::{tasks, trouble},
     client::Client,
     members::print_members,
@@ -95,7 +96,11 @@ fn fleet(client: &Client, format: Format) -> Result<()> {
             _ => "not observed yet",
         };
         let severity = health.map_or("", |health| health.severity.as_str());
-        rows.push([one.name.as_str(), &one.instance_id, &one.status, severity, trouble].map(str::to_owned).to_vec());
+        rows.push(
+            [one.name.as_str(), &one.instance_id, &one.status, severity, &marked(one, trouble)]
+                .map(str::to_owned)
+                .to_vec(),
+        );
         let mut with_health = one.json().clone();
         with_health["Health"] = json!(health);
         data.push(with_health);
@@ -127,7 +132,7 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
         return print_data(format, &all);
     }
     let [name, id, state, version] = cells!(instance; name, instance_id, status, version);
-    say!("{name} ({id}) is {state}, {version}\n")?;
+    say!("{name} ({id}) is {state}, {}\n", marked(&instance, &version))?;
     print_members(&members, format)?;
     say!("\n{}", last_backup(&backups.backups))?;
     let failed = last_change(client, &id)?.filter(|task| task.life_state == "failed");

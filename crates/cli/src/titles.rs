@@ -22,6 +22,7 @@ pub fn of_task(task: &EtcdTaskInfo) -> String {
         "move_leader" => "Transfer leadership",
         "defragment_members" => "Defragment members",
         "compact_history" => "Compact history",
+        "disarm_alarm" => "Disarm alarm",
         // A newer service may have tasks that this release does not know.
         other => other,
     };

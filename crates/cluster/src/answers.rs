@@ -5,7 +5,7 @@
 
 use std::error::Error as StdError;
 
-use crate::{Address, Error};
+use crate::{Address, Error, Target};
 
 /// What an answer means, whatever was asked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,6 +115,14 @@ impl Failure {
             _ => Kind::Unresponsive,
         };
         Self { kind, address: address.clone(), reason: reason(error) }
+    }
+
+    /// Like [`Self::new`], for a request that a login may fix. Without a token, etcd takes the common name of the client
+    /// certificate for the user. For an external cluster, that user need not exist.
+    pub fn of_request(target: &Target, error: &etcd_client::Error) -> Self {
+        let failure = Self::new(target.address(), error);
+        let is_unknown_user = failure.kind == Kind::NoSuchUser || failure.reason == "auth: user not found";
+        if is_unknown_user && target.external.is_some() { Self { kind: Kind::NotRoot, ..failure } } else { failure }
     }
 
     /// The member at `address` did not answer, as `reason` says.

@@ -3,7 +3,7 @@
 use std::{
     collections::HashMap,
     error::Error as _,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 
@@ -11,11 +11,13 @@ use cetcd_core::{InstanceId, observed::Serving};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, TlsOptions};
 
 use crate::{
-    ClientCredentials, ClientUrl, Error, Result, Target,
+    ClientUrl, Error, Result, Target,
     answers::{Failure, Kind},
-    bulk::Bulk,
+    bulk,
+    dial::{self, Prepared},
     large, metrics,
     session::Passwords,
+    target::ConnectionKey,
 };
 
 /// A name that the certificates of all hosted members are valid for. A connection that moves to a learner is verified
@@ -51,7 +53,7 @@ impl Default for Options {
 #[derive(Default)]
 pub struct ClusterClient {
     pub(crate) options: Options,
-    connections: Mutex<HashMap<(Use, ClientUrl), Connection>>,
+    connections: Mutex<HashMap<(Use, ConnectionKey), Connection>>,
     pub(crate) passwords: Mutex<HashMap<InstanceId, Passwords>>,
     /// For reading metrics.
     pub(crate) connectors: metrics::Connectors,
@@ -69,8 +71,7 @@ pub(crate) enum Use {
 }
 
 struct Connection {
-    instance: InstanceId,
-    credentials: Option<Arc<ClientCredentials>>,
+    target: Target,
     client: Client,
 }
 
@@ -80,16 +81,15 @@ impl ClusterClient {
         Self { options, ..Self::default() }
     }
 
-    fn connections(&self) -> MutexGuard<'_, HashMap<(Use, ClientUrl), Connection>> {
+    fn connections(&self) -> MutexGuard<'_, HashMap<(Use, ConnectionKey), Connection>> {
         self.connections.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// The kept connection, or a new one, which connects when it is first used.
     pub(crate) async fn client(&self, target: &Target, used_for: Use) -> Result<Client, String> {
-        let key = (used_for, target.url.clone());
+        let key = (used_for, target.key());
         if let Some(kept) = self.connections().get(&key)
-            && kept.instance == target.instance
-            && kept.credentials == target.credentials
+            && kept.target.shares_connection(target)
         {
             return Ok(kept.client.clone());
         }
@@ -99,12 +99,8 @@ impl ClusterClient {
     }
 
     fn keep(&self, target: &Target, used_for: Use, client: &Client) {
-        let connection = Connection {
-            instance: target.instance.clone(),
-            credentials: target.credentials.clone(),
-            client: client.clone(),
-        };
-        self.connections().insert((used_for, target.url.clone()), connection);
+        let connection = Connection { target: target.clone(), client: client.clone() };
+        self.connections().insert((used_for, target.key()), connection);
     }
 
     /// A connection that is not kept. Each call of an operation has its own time.
@@ -119,14 +115,19 @@ impl ClusterClient {
         if used_for == Use::Probes {
             options = options.with_timeout(self.options.timeout);
         }
-        let tls = tls_options(target, name)?;
-        if let Some(tls) = &tls {
-            options = options.with_tls(tls.clone());
+        if let Some(tls) = tls_options(target, name)? {
+            options = options.with_tls(tls);
         }
         let unreadable = UNREADABLE_CREDENTIALS;
-        if used_for == Use::Snapshots {
-            let bulk = Bulk::to(target.url.to_string(), tls, self.options.timeout).map_err(|_| unreadable)?;
-            let connected = Client::connect_with_balanced_channel([target.url.to_string()], Some(options), bulk).await;
+        // The client's own connector would bypass the gate of an external cluster.
+        if used_for == Use::Snapshots || target.external.is_some() {
+            let endpoint = dial::endpoint(target, self.options.timeout)?;
+            let channel = match used_for {
+                Use::Snapshots => bulk::channel(endpoint, target),
+                Use::Probes | Use::Operations => dial::channel(&endpoint, target),
+            };
+            let connected =
+                Client::connect_with_balanced_channel([target.url.to_string()], Some(options), Prepared(channel)).await;
             return connected.map_err(|_| unreadable.to_owned());
         }
         Client::connect([target.url.to_string()], Some(options)).await.map_err(|_| unreadable.to_owned())
@@ -134,19 +135,19 @@ impl ClusterClient {
 
     /// Drops the kept connection, so that the next one starts anew.
     pub(crate) fn drop_connection(&self, target: &Target, used_for: Use) {
-        self.connections().remove(&(used_for, target.url.clone()));
+        self.connections().remove(&(used_for, target.key()));
     }
 
     /// Drops all kept connections to the members of an instance.
     pub(crate) fn drop_connections(&self, instance: &InstanceId) {
-        self.connections().retain(|_, connection| connection.instance != *instance);
+        self.connections().retain(|_, connection| connection.target.instance != *instance);
     }
 
     pub(crate) async fn ask(&self, target: &Target) -> Result<Serving> {
         let client = self.client(target, Use::Probes).await.map_err(|reason| not_serving(target, reason))?;
         let failure = match self.in_time(target, status_and_read(&client)).await? {
             Ok(serving) => return Ok(serving),
-            Err(error) => Failure::new(target.address(), &error),
+            Err(error) => Failure::of_request(target, &error),
         };
         if !matches!(failure.kind, Kind::NotRoot | Kind::OldToken) {
             return Err(unwell(target, failure));
@@ -158,7 +159,9 @@ impl ClusterClient {
         }
         let client = match self.in_time(target, session.log_in_as_user()).await? {
             Ok(()) => client,
-            Err(failure) if failure.kind == Kind::Learner => Box::pin(self.let_in_by_another(target)).await?,
+            Err(failure) if failure.kind == Kind::Learner && target.external.is_none() => {
+                Box::pin(self.let_in_by_another(target)).await?
+            }
             Err(failure) => return Err(unwell(target, failure)),
         };
         let answer = self.in_time(target, status_and_read(&client)).await?;
@@ -170,8 +173,8 @@ impl ClusterClient {
     async fn let_in_by_another(&self, target: &Target) -> Result<Client> {
         let others: Vec<ClientUrl> = {
             let kept = self.connections();
-            let of_it = kept.iter().filter(|((_, url), c)| c.instance == target.instance && *url != target.url);
-            of_it.filter(|((used_for, _), _)| *used_for == Use::Probes).map(|((_, url), _)| url.clone()).collect()
+            let of_it = kept.iter().filter(|(_, c)| c.target.instance == target.instance && c.target.url != target.url);
+            of_it.filter(|((used_for, _), _)| *used_for == Use::Probes).map(|(_, c)| c.target.url.clone()).collect()
         };
         let mut why = not_serving(
             target,
@@ -305,7 +308,7 @@ impl Answer for Failure {
 /// it does not serve.
 fn unwell(target: &Target, failure: Failure) -> Error {
     match failure.into() {
-        error @ (Error::NotRoot { .. } | Error::NotServing { .. }) => error,
+        error @ (Error::NotRoot { .. } | Error::NotServing { .. }) => target.explain(error),
         other => not_serving(target, other.to_string()),
     }
 }

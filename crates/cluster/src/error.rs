@@ -28,6 +28,22 @@ pub enum Error {
         /// What etcd said.
         reason: String,
     },
+    /// An external cluster does not accept the stored credentials for the request.
+    #[error("{address} rejected the credentials: {reason}. They must belong to an etcd user with the role root")]
+    Rejected {
+        /// The member's client address.
+        address: Address,
+        /// etcd's message.
+        reason: String,
+    },
+    /// The service must not connect to this address.
+    #[error("connecting to {address} is not allowed: {why}")]
+    Forbidden {
+        /// The address as the caller or the cluster gave it.
+        address: Address,
+        /// The rule that forbids it.
+        why: cetcd_core::external::network::Forbidden,
+    },
     /// The learner lags behind the leader, or did not start yet.
     #[error("member {id:x} is not in sync with the leader yet")]
     NotInSync {

@@ -13,20 +13,16 @@ use async_trait::async_trait;
 use cetcd_core::InstanceId;
 use etcd_client::Client;
 use http::uri::PathAndQuery;
-use tonic::{
-    Request,
-    client::Grpc,
-    metadata::AsciiMetadataValue,
-    transport::{Channel, Endpoint},
-};
+use tonic::{Request, client::Grpc, metadata::AsciiMetadataValue, transport::Channel};
 use tonic_prost::ProstCodec;
 
 use crate::{
-    ClientCredentials, ClientUrl, Target,
+    Target,
     answers::{Failure, Kind},
-    client::{TCP_KEEPALIVE, UNREADABLE_CREDENTIALS, tls_options},
+    dial,
     messages::Call,
     session::{Session, TokenHolder},
+    target::ConnectionKey,
 };
 
 /// The largest response that is read. etcd itself sends up to 2 GiB.
@@ -36,53 +32,40 @@ pub const LARGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The connections for large responses, one for each member that was asked. Clones share them.
 #[derive(Clone, Default)]
-pub struct Connections(Arc<Mutex<HashMap<ClientUrl, Arc<Connection>>>>);
+pub struct Connections(Arc<Mutex<HashMap<ConnectionKey, Arc<Connection>>>>);
 
 struct Connection {
-    instance: InstanceId,
-    credentials: Option<Arc<ClientCredentials>>,
+    target: Target,
     channel: Channel,
     token: Mutex<Option<AsciiMetadataValue>>,
 }
 
 impl Connections {
-    fn all(&self) -> MutexGuard<'_, HashMap<ClientUrl, Arc<Connection>>> {
+    fn all(&self) -> MutexGuard<'_, HashMap<ConnectionKey, Arc<Connection>>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Returns the kept connection, or a new one that connects on first use.
     fn get(&self, target: &Target, connect_timeout: Duration) -> Result<Arc<Connection>, String> {
-        if let Some(kept) = self.all().get(&target.url)
-            && kept.instance == target.instance
-            && kept.credentials == target.credentials
+        if let Some(kept) = self.all().get(&target.key())
+            && kept.target.shares_connection(target)
         {
             return Ok(Arc::clone(kept));
         }
-        let mut endpoint = Endpoint::from_shared(target.url.to_string())
-            .map_err(|error| error.to_string())?
-            .connect_timeout(connect_timeout)
-            .tcp_keepalive(Some(TCP_KEEPALIVE));
-        if let Some(tls) = tls_options(target, &target.address().host())? {
-            endpoint = endpoint.tls_config(tls).map_err(|_| UNREADABLE_CREDENTIALS)?;
-        }
-        let connection = Arc::new(Connection {
-            instance: target.instance.clone(),
-            credentials: target.credentials.clone(),
-            channel: endpoint.connect_lazy(),
-            token: Mutex::default(),
-        });
-        self.all().insert(target.url.clone(), Arc::clone(&connection));
+        let channel = dial::channel(&dial::endpoint(target, connect_timeout)?, target);
+        let connection = Arc::new(Connection { target: target.clone(), channel, token: Mutex::default() });
+        self.all().insert(target.key(), Arc::clone(&connection));
         Ok(connection)
     }
 
     /// Closes the connection to a member, so that the next call opens a new one.
     pub fn close(&self, target: &Target) {
-        self.all().remove(&target.url);
+        self.all().remove(&target.key());
     }
 
     /// Closes the connections to all members of an instance.
     pub fn forget(&self, instance: &InstanceId) {
-        self.all().retain(|_, connection| connection.instance != *instance);
+        self.all().retain(|_, connection| connection.target.instance != *instance);
     }
 }
 

@@ -2,14 +2,19 @@
 //!
 //! A [`Target`] names a member by its URL. Code that only reads gets a [`ClusterReader`], the API's handlers also get a
 //! [`DataWriter`], and only the controller gets a [`ClusterAdmin`]. [`ClusterClient`] implements all three.
+//!
+//! An [external cluster](external) is changed only through a [grant](grant::Grant) for one requested operation.
 
 mod age;
 mod answers;
 pub mod browse;
 mod bulk;
 pub mod client;
+mod dial;
 pub mod edit;
 mod error;
+pub mod external;
+pub mod grant;
 mod in_flight;
 mod large;
 mod messages;

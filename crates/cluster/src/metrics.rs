@@ -6,19 +6,16 @@ use std::{
 };
 
 use bytes::Bytes;
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, certificates::Validity};
 use cetcd_pki::tls::{Presents, anonymous_client};
 use http::{Request, StatusCode, header};
 use http_body_util::{BodyExt, Empty, LengthLimitError, Limited};
 use hyper_util::rt::TokioIo;
 use rustls::{ClientConfig, pki_types::ServerName};
-use tokio::{
-    io::{AsyncRead, AsyncWrite},
-    net::TcpStream,
-};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio_rustls::TlsConnector;
 
-use crate::{Address, ClientCredentials, Target, answers::innermost};
+use crate::{Address, ClientCredentials, Target, answers::innermost, dial::dial};
 
 /// What is read at most.
 pub const MAX_BYTES: usize = 8 * 1024 * 1024;
@@ -74,7 +71,7 @@ impl Connectors {
 /// GET /metrics, over a connection of its own: a kept one would take more memory than its handshake takes time.
 pub async fn get(target: &Target, connectors: &Connectors) -> Result<String, Unread> {
     let credentials = target.tls()?;
-    let stream = TcpStream::connect(target.address().to_string()).await.map_err(|error| error.to_string())?;
+    let stream = dial(target).await.map_err(|error| error.to_string())?;
     match credentials {
         None => exchange(stream, target.address(), "/metrics").await,
         Some(credentials) => {
@@ -84,6 +81,20 @@ pub async fn get(target: &Target, connectors: &Connectors) -> Result<String, Unr
             exchange(stream, target.address(), "/metrics").await
         }
     }
+}
+
+/// Reads the validity of the server's certificate in a full handshake. A resumed session would report the old one.
+pub async fn server_certificate(target: &Target) -> Result<Option<Validity>, String> {
+    let Some(credentials) = target.tls()? else { return Ok(None) };
+    let name = ServerName::try_from(target.address().host()).map_err(|error| error.to_string())?;
+    let stream = dial(target).await.map_err(|error| error.to_string())?;
+    let connector = TlsConnector::from(Arc::new(tls(credentials)?));
+    let stream = connector.connect(name, stream).await.map_err(|error| innermost(&error))?;
+    let chain = stream.get_ref().1.peer_certificates().unwrap_or_default();
+    let validity = chain.first().and_then(|certificate| cetcd_pki::validity(certificate));
+    // etcd logs a warning for a connection that closes without a request. The response does not matter.
+    let _ = exchange(stream, target.address(), "/version").await;
+    Ok(validity.map(|(from, until)| Validity { from, until }))
 }
 
 /// GET of `path` over a connection that ends with it.

@@ -13,7 +13,7 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, member::MemberCertificates, observed::Serving};
+use cetcd_core::{InstanceId, certificates::Validity, member::MemberCertificates, observed::Serving};
 use cetcd_etcd::SnapshotInfo;
 use futures::future::join_all;
 
@@ -45,14 +45,29 @@ impl ClusterClient {
     }
 
     pub(crate) fn over(&self, target: &Target, client: Result<etcd_client::Client, String>) -> Result<Session> {
+        let login = target.external.as_ref().map(|access| access.login.as_ref());
         Ok(Session {
             client: client.map_err(|reason| Error::NotServing { address: target.address().clone(), reason })?,
-            passwords: self.passwords().get(&target.instance).cloned().unwrap_or_default(),
+            passwords: match login {
+                Some(Some(login)) => self.password_of(&target.instance, login),
+                Some(None) => Passwords::default(),
+                None => self.passwords().get(&target.instance).cloned().unwrap_or_default(),
+            },
             target: target.clone(),
-            user: ROOT.to_owned(),
+            user: login.flatten().map_or(ROOT, |login| &login.user).to_owned(),
             read_timeout: self.options.timeout,
             large: self.large.clone(),
         })
+    }
+
+    /// All sessions of an external cluster share one entry, so that a rejected login is not repeated at once.
+    fn password_of(&self, instance: &InstanceId, login: &Login) -> Passwords {
+        let mut all = self.passwords();
+        let known = all.entry(instance.clone()).or_default();
+        if !known.is_only(&login.password) {
+            *known = Passwords::new(&[&login.password]);
+        }
+        known.clone()
     }
 
     /// Asks one member.
@@ -66,7 +81,7 @@ impl ClusterClient {
             self.drop_connection(target, Use::Operations);
             self.large.close(target);
         }
-        answer
+        answer.map_err(|error| target.explain(error))
     }
 
     /// Asks one member after the other, until one decides. Where none does, the first that said why counts.
@@ -145,6 +160,11 @@ impl ClusterReader for ClusterClient {
             })
     }
 
+    async fn server_certificate(&self, target: &Target) -> Result<Option<Validity>> {
+        let read = tokio::time::timeout(self.options.timeout, metrics::server_certificate(target)).await;
+        read.unwrap_or_else(|_| Err(too_slow(self.options.timeout))).map_err(|reason| not_serving(target, reason))
+    }
+
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>> {
         self.at_first(through, |member| async move { member.members().await }).await
     }
@@ -177,7 +197,7 @@ impl ClusterReader for ClusterClient {
         let connected = self.connect(target, Use::Snapshots).await;
         let root = self.over(target, connected)?;
         let session = if let Some(login) = login { root.for_user(login) } else { root };
-        snapshot::stream(session).await
+        snapshot::stream(session).await.map_err(|error| target.explain(error))
     }
 
     async fn keys(&self, through: &[Target], range: &KeyRange) -> Result<KeyPage> {
@@ -273,7 +293,7 @@ impl ClusterAdmin for ClusterClient {
     }
 
     async fn defragment(&self, target: &Target) -> Result<()> {
-        self.own_session(target).await?.defragment().await
+        self.own_session(target).await?.defragment().await.map_err(|error| target.explain(error))
     }
 
     async fn enable_auth(&self, through: &[Target], root_password: &str) -> Result<()> {

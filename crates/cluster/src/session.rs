@@ -68,6 +68,11 @@ impl Passwords {
         !known.all.is_empty() && known.refused_at.is_none_or(|at| at.elapsed() >= BETWEEN_REFUSED_LOGINS)
     }
 
+    /// Whether this is the only password.
+    pub fn is_only(&self, password: &str) -> bool {
+        matches!(self.known().all.as_slice(), [only] if **only == password)
+    }
+
     fn to_try(&self) -> Vec<Zeroizing<String>> {
         self.known().all.clone()
     }
@@ -161,14 +166,14 @@ impl Session {
         let asked = async {
             let failure = match call().await {
                 Ok(answer) => return Ok(answer),
-                Err(error) => Failure::new(address, &error),
+                Err(error) => Failure::of_request(&self.target, &error),
             };
             match (failure.kind, self.passwords.any()) {
                 (Kind::NotRoot | Kind::OldToken, true) => self.get_token(holder).await?,
                 (Kind::OldToken, false) => {}
                 _ => return Err(failure),
             }
-            call().await.map_err(|error| Failure::new(address, &error))
+            call().await.map_err(|error| Failure::of_request(&self.target, &error))
         };
         let too_slow = || format!("no response within {} ms", limit.as_millis());
         tokio::time::timeout(limit, asked).await.unwrap_or_else(|_| Err(Failure::unresponsive(address, too_slow())))
@@ -228,6 +233,7 @@ impl Session {
             id: member.id(),
             name: member.name().to_owned(),
             peer_urls: member.peer_urls().to_vec(),
+            client_urls: member.client_urls().to_vec(),
             learner: member.is_learner(),
         };
         let mut members: Vec<_> = list.members().iter().map(member).collect();

@@ -5,7 +5,10 @@ use std::{fmt, net::SocketAddr, slice, sync::Arc};
 use async_trait::async_trait;
 use cetcd_core::{Instance, InstanceId, member::KeyPair, status::MemberRecord};
 
-use crate::{Address, ClientUrl, ClusterReader, Error, MemberStatus, Result, Scheme};
+use crate::{
+    Address, ClientUrl, ClusterReader, Error, MemberStatus, Result, Scheme,
+    external::{Access, ExternalCluster, Gate},
+};
 
 /// A member to send requests to.
 #[derive(Debug, Clone)]
@@ -16,18 +19,38 @@ pub struct Target {
     pub url: ClientUrl,
     /// Required for `https`, ignored for `http`.
     pub credentials: Option<Arc<ClientCredentials>>,
+    /// The gate and the login for a member of an external cluster.
+    pub external: Option<Arc<Access>>,
 }
 
 impl Target {
     /// A member that cetcd hosts. It serves TLS if there are credentials for it.
     pub fn hosted(instance: InstanceId, address: SocketAddr, credentials: Option<Arc<ClientCredentials>>) -> Self {
         let scheme = if credentials.is_some() { Scheme::Https } else { Scheme::Http };
-        Self { instance, url: ClientUrl { scheme, address: address.into() }, credentials }
+        Self { instance, url: ClientUrl { scheme, address: address.into() }, credentials, external: None }
     }
 
     /// The member's host and port, as messages show them.
     pub fn address(&self) -> &Address {
         &self.url.address
+    }
+
+    /// Identifies the kept connections to this member. Several instances may attach the same URL.
+    pub(crate) fn key(&self) -> ConnectionKey {
+        (self.url.clone(), self.external.as_ref().map(|_| self.instance.clone()))
+    }
+
+    /// Whether a connection that was opened for `other` may be used for this target.
+    pub(crate) fn shares_connection(&self, other: &Self) -> bool {
+        self.instance == other.instance && self.credentials == other.credentials && self.external == other.external
+    }
+
+    /// Rewords a rejected login for an external cluster, where cetcd does not manage the password of root.
+    pub(crate) fn explain(&self, error: Error) -> Error {
+        match error {
+            Error::NotRoot { address, reason } if self.external.is_some() => Error::Rejected { address, reason },
+            error => error,
+        }
     }
 
     /// Returns the credentials to connect with, or `None` for plain HTTP.
@@ -39,6 +62,9 @@ impl Target {
         }
     }
 }
+
+/// See [`Target::key`].
+pub(crate) type ConnectionKey = (ClientUrl, Option<InstanceId>);
 
 /// The TLS material for connecting to a cluster.
 #[derive(Clone, PartialEq, Eq)]
@@ -60,6 +86,9 @@ impl fmt::Debug for ClientCredentials {
 pub trait Targets: Send + Sync + 'static {
     /// Returns one target for each of `members`, in the same order, with the instance's credentials.
     async fn resolve(&self, instance: &Instance, members: &[MemberRecord]) -> Result<Vec<Target>>;
+
+    /// Returns an external instance's cluster, with its stored credentials.
+    async fn external(&self, instance: &Instance) -> Result<ExternalCluster>;
 }
 
 /// Read access to the clusters of all instances.
@@ -69,6 +98,8 @@ pub struct Clusters {
     pub targets: Arc<dyn Targets>,
     /// Reads from members.
     pub reader: Arc<dyn ClusterReader>,
+    /// Decides which external addresses may be connected to.
+    pub gate: Arc<dyn Gate>,
 }
 
 impl Clusters {

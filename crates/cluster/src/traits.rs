@@ -7,7 +7,7 @@
 use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, member::MemberCertificates, observed::Serving};
+use cetcd_core::{InstanceId, certificates::Validity, member::MemberCertificates, observed::Serving};
 
 use crate::{
     Alarm, ClusterMember, Error, KvHash, Login, MemberStatus, SnapshotStream, Target,
@@ -37,6 +37,11 @@ pub trait ClusterReader: Send + Sync + 'static {
 
     /// The member's own metrics, in Prometheus text format, at most 8 MiB.
     async fn metrics(&self, target: &Target) -> Result<String, Error>;
+
+    /// The validity of the member's server certificate, from a new handshake. `None` without TLS.
+    async fn server_certificate(&self, _target: &Target) -> Result<Option<Validity>, Error> {
+        Ok(None)
+    }
 
     /// The members of the cluster by rising ID, after a read that took a quorum.
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>, Error>;

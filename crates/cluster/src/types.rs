@@ -28,6 +28,8 @@ pub struct ClusterMember {
     pub name: String,
     /// Where its peers reach it.
     pub peer_urls: Vec<String>,
+    /// The client URLs that it advertises.
+    pub client_urls: Vec<String>,
     /// Whether it has no vote.
     pub learner: bool,
 }

@@ -67,6 +67,11 @@ impl Address {
         }
     }
 
+    /// Returns the port.
+    pub fn port(&self) -> u16 {
+        self.port
+    }
+
     /// Returns the name that the member's certificate must be valid for. An IPv6 address has no brackets.
     pub fn host(&self) -> String {
         match &self.host {

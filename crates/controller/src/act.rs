@@ -300,7 +300,7 @@ async fn latch_cluster(world: &World, subject: &Subject<'_>, cluster_id: u64) ->
     write_status(world, subject, &status).await
 }
 
-async fn create_backup_policy(world: &World, instance: &Instance) -> Result<()> {
+pub(crate) async fn create_backup_policy(world: &World, instance: &Instance) -> Result<()> {
     let now = world.clock.now();
     let policy = SnapshotPolicy::new(DEFAULT_POLICY.to_owned(), instance.spec.cluster.backup.clone(), now);
     let txn = Txn::new()
@@ -310,7 +310,7 @@ async fn create_backup_policy(world: &World, instance: &Instance) -> Result<()> 
     settled(world.store.txn(txn).await?.succeeded, "the backup policy")
 }
 
-async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
+pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
     let id = &subject.instance.value.id;
     // A snapshot or a restore test under way would run on after the deletion, and write beside backups that are gone.
     let _no_backup_work = world.slots.instance(id).await;

@@ -16,9 +16,9 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     retention::Retention,
-    tasks::{BackingUp, Pace, Reconciling},
+    tasks::{AnyReconciler, BackingUp, Pace, Reconciling},
 };
-use crate::{Metrics, Reconciler, World, backups::BackupController};
+use crate::{Metrics, Reconciler, World, backups::BackupController, external::ExternalReconciler};
 
 type Reconcilers = Queue<InstanceId, Reconciling>;
 type BackupControllers = Queue<InstanceId, BackingUp>;
@@ -184,6 +184,7 @@ impl Controller {
         }
         let instance = self.view.instance(id);
         let is_there = instance.is_some();
+        let is_external = instance.as_ref().is_some_and(|known| !known.value.spec.hosting.is_hosted());
         let Some(world) =
             instance.map_or_else(|| Some(Arc::clone(&self.world)), |known| self.world.shared_with(&known.value))
         else {
@@ -195,8 +196,13 @@ impl Controller {
             let (world, pace, metrics, id) =
                 (Arc::clone(&world), Arc::clone(&pace), Arc::clone(&self.metrics), id.clone());
             reconcilers.add(id.clone(), move |_| {
-                let reconciler = Reconciler::new(Arc::clone(&world), Metrics::clone(&metrics), id.clone());
-                Reconciling { reconciler: reconciler.with_view(Arc::clone(&pace.view)), pace: Arc::clone(&pace) }
+                let (world, metrics, view) = (Arc::clone(&world), Metrics::clone(&metrics), Arc::clone(&pace.view));
+                let reconciler = if is_external {
+                    AnyReconciler::External(Box::new(ExternalReconciler::new(world, metrics, id.clone(), view)))
+                } else {
+                    AnyReconciler::Hosted(Box::new(Reconciler::new(world, metrics, id.clone()).with_view(view)))
+                };
+                Reconciling { reconciler, pace: Arc::clone(&pace) }
             });
         }
         // The backups of a deleted instance are still checked, and removed on request.

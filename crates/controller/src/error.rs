@@ -53,6 +53,12 @@ pub enum Error {
         /// The action's name.
         action: &'static str,
     },
+    /// The planner chose a change of an external cluster that its owner did not request. This is a bug.
+    #[error("internal error: {action} was not requested for this external cluster")]
+    NotGranted {
+        /// The action's name.
+        action: &'static str,
+    },
     /// A subnet is no longer configured.
     #[error("subnet {subnet} is not in the configured networks; add it to `networks` again")]
     UnknownSubnet {

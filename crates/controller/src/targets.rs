@@ -3,11 +3,14 @@
 use std::{net::SocketAddr, sync::Arc};
 
 use async_trait::async_trait;
-use cetcd_cluster::{ClusterReader, Clusters, Target, Targets};
+use cetcd_cluster::{
+    ClusterReader, Clusters, Target, Targets,
+    external::{Credentials, ExternalCluster, Gate},
+};
 use cetcd_core::{Instance, InstanceId, epoch::Leadership, status::MemberRecord};
-use cetcd_store::{Store, records, seal::Sealer};
+use cetcd_store::{Store, external, records, seal::Sealer};
 
-use crate::{CertificateCache, Issue, Result, World, certificate_cache::Certificates};
+use crate::{CertificateCache, Issue, Result, World, certificate_cache::Certificates, observe::required};
 
 /// Returns the target of the member at `address`, or `None` if the instance uses TLS and has no certificates yet.
 pub(crate) fn target(instance: &Instance, address: SocketAddr, certificates: Option<&Certificates>) -> Option<Target> {
@@ -32,16 +35,17 @@ pub(crate) async fn load_passwords(
 }
 
 /// Resolves targets for callers outside a reconciliation.
-struct HostedTargets {
+struct StoredTargets {
     store: Arc<dyn Store>,
     sealer: Sealer,
     issuer: Arc<dyn Issue>,
     certificates: CertificateCache,
     leadership: Arc<dyn Leadership>,
     reader: Arc<dyn ClusterReader>,
+    gate: Arc<dyn Gate>,
 }
 
-impl HostedTargets {
+impl StoredTargets {
     /// Loads the root passwords if necessary, and returns the certificates if the instance uses TLS.
     async fn load(&self, instance: &Instance) -> Result<Option<Arc<Certificates>>> {
         let (id, store) = (&instance.id, self.store.as_ref());
@@ -57,26 +61,37 @@ impl HostedTargets {
 }
 
 #[async_trait]
-impl Targets for HostedTargets {
+impl Targets for StoredTargets {
     async fn resolve(&self, instance: &Instance, members: &[MemberRecord]) -> cetcd_cluster::Result<Vec<Target>> {
         let certificates =
             self.load(instance).await.map_err(|error| cetcd_cluster::Error::Credentials(error.into()))?;
         let targets = members.iter().map(|member| target(instance, member.client, certificates.as_deref()));
         targets.collect::<Option<_>>().ok_or(cetcd_cluster::Error::NoCertificates)
     }
+
+    async fn external(&self, instance: &Instance) -> cetcd_cluster::Result<ExternalCluster> {
+        let read = async {
+            let secrets = external::get(self.store.as_ref(), &self.sealer, &instance.id).await?;
+            required(secrets, "the record with the cluster's credentials")
+        };
+        let secrets = read.await.map_err(|error| cetcd_cluster::Error::Credentials(error.into()))?;
+        let credentials = Credentials::new(secrets.ca, secrets.client, secrets.login);
+        Ok(ExternalCluster::new(instance.id.clone(), &instance.account, Arc::clone(&self.gate), credentials))
+    }
 }
 
 impl World {
     /// Returns read access to all clusters, for handlers and the monitor. It shares this world's certificate cache.
     pub fn clusters(&self) -> Clusters {
-        let targets = HostedTargets {
+        let targets = StoredTargets {
             store: Arc::clone(&self.store),
             sealer: self.sealer.clone(),
             issuer: Arc::clone(&self.issuer),
             certificates: self.certificates.clone(),
             leadership: Arc::clone(&self.leadership),
             reader: Arc::clone(&self.reader),
+            gate: Arc::clone(&self.external.gate),
         };
-        Clusters { targets: Arc::new(targets), reader: Arc::clone(&self.reader) }
+        Clusters { targets: Arc::new(targets), reader: Arc::clone(&self.reader), gate: Arc::clone(&self.external.gate) }
     }
 }

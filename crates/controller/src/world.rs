@@ -8,7 +8,7 @@ use cetcd_runtime::{Endpoints, Members, Objects, Orchestrated, Orchestrator, Sof
 use cetcd_store::{Store, seal::Sealer};
 
 use crate::{
-    CertificateCache, Issue, Refreshes, Spawn, TaskMetrics,
+    CertificateCache, ExternalSupport, Issue, Refreshes, Spawn, TaskMetrics,
     backups::{BackupMetrics, Backups, Slots},
 };
 
@@ -35,6 +35,8 @@ pub struct World {
     pub reader: Arc<dyn ClusterReader>,
     /// Changes clusters. Shares its connections and passwords with `reader`.
     pub admin: Arc<dyn ClusterAdmin>,
+    /// What external clusters need.
+    pub external: Arc<ExternalSupport>,
     /// Makes certificates.
     pub issuer: Arc<dyn Issue>,
     /// The certificates that were read so far.
@@ -73,9 +75,9 @@ impl World {
 
     /// Like [`of`](Self::of), but all instances that run as processes share one copy.
     pub(crate) fn shared_with(self: &Arc<Self>, instance: &Instance) -> Option<Arc<Self>> {
-        self.orchestrated(instance)
-            .map(Arc::new)
-            .or_else(|| instance.spec.hosting.is_process().then(|| Arc::clone(self)))
+        // An external cluster needs a runtime only for restore tests, and is monitored without one.
+        let needs_orchestrator = instance.spec.hosting.kubernetes().is_some();
+        self.orchestrated(instance).map(Arc::new).or_else(|| (!needs_orchestrator).then(|| Arc::clone(self)))
     }
 
     fn orchestrated(&self, instance: &Instance) -> Option<Self> {

@@ -82,7 +82,7 @@ impl Condition {
         match self.kind {
             ConditionKind::HostDiskLeft => self.severity() == Severity::Critical,
             ConditionKind::LeaseRuns => matches!(self.reason.facts(), [Fact::IsolatedSince { .. }]),
-            kind => kind == ConditionKind::UpgradeSucceeded,
+            kind => matches!(kind, ConditionKind::UpgradeSucceeded | ConditionKind::ClusterAccessible),
         }
     }
 }

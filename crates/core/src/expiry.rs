@@ -45,7 +45,7 @@ pub enum Origin {
 
 /// Returns when the warning begins: 30 days before the expiry, or in the last quarter of a shorter lifetime. Automatic renewal
 /// usually happens at two thirds, so it causes no warning.
-fn warning_start(validity: Validity) -> Timestamp {
+pub(crate) fn warning_start(validity: Validity) -> Timestamp {
     let notice = NOTICE.min(validity.until.duration_since(validity.from) / 4);
     validity.until.saturating_sub(notice).unwrap_or(validity.from)
 }

@@ -126,7 +126,7 @@ pub fn why_paused(pause: &Pause) -> Reason {
 /// Returns how many members are down, followed by the cause for each. A single-member instance needs no count.
 ///
 /// `survivors` of a lost quorum respond but cannot serve. They have a cause, and are not counted as down.
-fn members_down(causes: Vec<Reason>, survivors: usize, recorded: usize) -> Reason {
+pub(crate) fn members_down(causes: Vec<Reason>, survivors: usize, recorded: usize) -> Reason {
     let members = recorded.max(causes.len());
     let count = match causes.len().saturating_sub(survivors) {
         1 if members > 1 => Some(Fact::OneMemberDown { members }),
@@ -280,7 +280,7 @@ fn certificates(inputs: &Inputs<'_>) -> Found {
 }
 
 /// Parts of the backend quota at which a person should look, in percent.
-const QUOTA_STEPS: [u64; 3] = [65, 75, 85];
+pub(crate) const QUOTA_STEPS: [u64; 3] = [65, 75, 85];
 
 /// How full backends are. It is reported in steps: with each figure the record would be written anew.
 fn quota_left(status: &Status, observed: &Observed) -> Found {
@@ -292,12 +292,15 @@ fn quota_left(status: &Status, observed: &Observed) -> Found {
 
 /// How urgent it is that backends are near their quota: more with each step.
 pub fn quota_grade(status: &Status, observed: &Observed) -> Option<Severity> {
-    let full = status.members.iter().filter_map(|record| quota_step(record, observed)).max()?;
-    Some(match full {
+    status.members.iter().filter_map(|record| quota_step(record, observed)).max().map(quota_severity)
+}
+
+pub(crate) fn quota_severity(percent: u64) -> Severity {
+    match percent {
         85.. => Severity::Critical,
         75.. => Severity::Warning,
         _ => Severity::Info,
-    })
+    }
 }
 
 /// The last of the steps that the member's backend has passed.

@@ -18,6 +18,7 @@ pub mod entropy;
 pub mod epoch;
 pub mod event;
 pub mod expiry;
+pub mod external;
 pub mod grantor;
 pub mod health;
 pub mod id;

@@ -42,6 +42,10 @@ pub enum OperationKind {
     DefragmentMembers,
     /// History before the current revision is dropped.
     CompactHistory,
+    /// The NOSPACE alarms of an external cluster are disarmed.
+    DisarmNoSpace,
+    /// The CORRUPT alarms of an external cluster are disarmed.
+    DisarmCorrupt,
 }
 
 impl OperationKind {
@@ -52,6 +56,7 @@ impl OperationKind {
             Self::MoveLeader => "move_leader",
             Self::DefragmentMembers => "defragment_members",
             Self::CompactHistory => "compact_history",
+            Self::DisarmNoSpace | Self::DisarmCorrupt => "disarm_alarm",
         }
     }
 }
@@ -105,7 +110,9 @@ impl Operation {
             (OperationKind::RestartMembers, Action::JoinMember { ordinal })
             | (OperationKind::DefragmentMembers, Action::Defragment { ordinal }) => std::slice::from_ref(ordinal),
             (OperationKind::MoveLeader, Action::MoveLeader { to, .. }) if self.names(*to) => &[],
-            (OperationKind::CompactHistory, Action::Compact) => &[],
+            (OperationKind::CompactHistory, Action::Compact)
+            | (OperationKind::DisarmNoSpace, Action::DisarmSpace)
+            | (OperationKind::DisarmCorrupt, Action::DisarmCorrupt) => &[],
             _ => return None,
         };
         let before = self.progress(status).into_iter().flat_map(|progress| &progress.members);

@@ -12,6 +12,7 @@ mod defragment;
 mod endpoint;
 #[cfg(test)]
 mod evidence;
+mod external;
 mod inputs;
 mod internet;
 mod jobs;

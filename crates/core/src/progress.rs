@@ -125,6 +125,8 @@ pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<Task
 /// What the record alone says, where no task changes the instance.
 fn without_task(instance: &Instance, status: &Status) -> Phase {
     let holds = |kind| status.conditions.iter().any(|condition| condition.kind == kind && condition.holds);
+    let is_hosted = instance.spec.hosting.is_hosted();
+    let reachable = if is_hosted { ConditionKind::EndpointServing } else { ConditionKind::ClusterAccessible };
     if status.halted(instance).is_some() {
         Phase::Abnormal
     } else if !restored(instance, status) {
@@ -136,7 +138,7 @@ fn without_task(instance: &Instance, status: &Status) -> Phase {
     } else if status.observed_generation < instance.generation || status.rotation.settled != status.rotation.trust {
         // The end of an overlap of two CAs comes by itself, and restarts members.
         Phase::Updating
-    } else if holds(ConditionKind::MembersHealthy) && holds(ConditionKind::EndpointServing) {
+    } else if holds(ConditionKind::MembersHealthy) && holds(reachable) {
         Phase::Running
     } else {
         Phase::Abnormal

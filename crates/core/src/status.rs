@@ -21,6 +21,7 @@ use crate::{
     activity::Activity,
     clock::Boot,
     condition::{self, Condition},
+    external::ExternalStatus,
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
     membership::{Identity, Stranger},
@@ -55,6 +56,9 @@ pub struct Status {
     pub public: Option<PublicAddress>,
     /// Every member that is or may be running, by ordinal. A record is written before the member is started.
     pub members: Vec<MemberRecord>,
+    /// The members of an external cluster. They are never in `members`, so no action on hosted members can address them.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub external: Option<ExternalStatus>,
     /// No new member has a lower ordinal. It is raised where something of a member that left may remain under its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_ordinal: Option<u32>,
@@ -390,9 +394,11 @@ impl Status {
         taken.version == spec.cluster.version && taken.upgrade == spec.requests.upgrades
     }
 
-    /// The version that every member is to run: the wanted one, unless members went back from it.
+    /// The version that every member is to run: the wanted one, unless members went back from it. For an external
+    /// cluster, the oldest version that its members run.
     pub fn version<'a>(&'a self, spec: &'a Spec) -> &'a EtcdVersion {
-        self.abandoned(spec).and_then(|failed| failed.back_to.as_ref()).unwrap_or(&spec.cluster.version)
+        let went_back = self.abandoned(spec).and_then(|failed| failed.back_to.as_ref());
+        went_back.or_else(|| self.external.as_ref()?.version()).unwrap_or(&spec.cluster.version)
     }
 
     /// Whether any member was started before the last change of the CAs that members trust.

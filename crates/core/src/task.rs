@@ -185,7 +185,12 @@ impl Task {
         let operation =
             instance.spec.cluster.operation.as_ref().filter(|operation| operation.generation == instance.generation);
         let operation = operation.filter(|_| kind.changes_instance()).map(|operation| operation.kind);
-        let steps = if operation.is_some() { &[StepName::UpdateEtcd] } else { kind.steps() };
+        let steps: &[StepName] = match kind {
+            _ if operation.is_some() => &[StepName::UpdateEtcd],
+            // Detaching stops no member and removes no data.
+            TaskKind::DeleteInstance if !instance.spec.hosting.is_hosted() => &[StepName::CleanEnv],
+            _ => kind.steps(),
+        };
         let steps = steps
             .iter()
             .map(|name| Step {

@@ -4,13 +4,17 @@ use std::{net::SocketAddr, slice, sync::Arc, time::Duration};
 
 use async_trait::async_trait;
 use cetcd_cluster::{
-    Alarm, ClusterAdmin, ClusterMember, ClusterReader, Clusters, DataWriter, Error, KvHash, Login, MemberStatus,
-    Result, SnapshotStream, Target, Targets,
+    Address, Alarm, ClusterAdmin, ClusterMember, ClusterReader, Clusters, DataWriter, Error, KvHash, Login,
+    MemberStatus, Result, SnapshotStream, Target, Targets,
     browse::{FoundLease, KeyPage, KeyRange},
     edit::Edit,
+    external::{Credentials, ExternalCluster, Gate},
     users::{Change, Page, Part, Role, User},
 };
-use cetcd_core::{Instance, InstanceId, member::MemberCertificates, observed::Serving, status::MemberRecord};
+use cetcd_core::{
+    Instance, InstanceId, external::network::Forbidden, member::MemberCertificates, observed::Serving,
+    status::MemberRecord,
+};
 
 /// Returns the error for a request that none of `through` responds to.
 pub fn no_response(through: &[Target]) -> Error {
@@ -82,7 +86,7 @@ impl FakeCluster {
 
     /// Returns read access to this cluster for every instance.
     pub fn clusters(self: &Arc<Self>) -> Clusters {
-        Clusters { targets: Arc::new(PlainTargets), reader: Arc::clone(self) as _ }
+        Clusters { targets: Arc::new(PlainTargets), reader: Arc::clone(self) as _, gate: Arc::new(ClosedGate) }
     }
 }
 
@@ -93,6 +97,20 @@ struct PlainTargets;
 impl Targets for PlainTargets {
     async fn resolve(&self, instance: &Instance, members: &[MemberRecord]) -> Result<Vec<Target>> {
         Ok(members.iter().map(|member| Target::hosted(instance.id.clone(), member.client, None)).collect())
+    }
+
+    async fn external(&self, instance: &Instance) -> Result<ExternalCluster> {
+        Ok(ExternalCluster::new(instance.id.clone(), &instance.account, Arc::new(ClosedGate), Credentials::default()))
+    }
+}
+
+/// Forbids every external address.
+pub struct ClosedGate;
+
+#[async_trait]
+impl Gate for ClosedGate {
+    async fn resolve(&self, _: &str, address: &Address) -> Result<Vec<SocketAddr>> {
+        Err(Error::Forbidden { address: address.clone(), why: Forbidden::NotAllowed })
     }
 }
 

@@ -3,5 +3,5 @@
 mod cluster;
 mod versions;
 
-pub use cluster::{FakeCluster, Responses, no_response};
+pub use cluster::{ClosedGate, FakeCluster, Responses, no_response};
 pub use versions::FakeVersions;

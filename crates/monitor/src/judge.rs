@@ -6,7 +6,6 @@ use cetcd_core::{
     condition::{self, Condition, ConditionKind},
     disk::LowWatermark,
     reason::{Fact, Reason},
-    status::MemberRecord,
 };
 use jiff::Timestamp;
 
@@ -39,7 +38,7 @@ pub fn needs(kind: ConditionKind) -> i64 {
 /// Judges an instance by the histories of its members, into `conditions`. `calm`: nothing is being changed, so that
 /// its leader stays where it is unless something is wrong. `round` is the time between two readings of a member.
 pub fn judge<'a>(
-    members: impl Iterator<Item = (&'a MemberRecord, Option<&'a History>)>,
+    members: impl Iterator<Item = (u32, Option<&'a History>)>,
     watched_since: Timestamp,
     calm_since: Option<Timestamp>,
     (round, now): (Duration, Timestamp),
@@ -47,8 +46,7 @@ pub fn judge<'a>(
 ) {
     let (mut slow, mut far, mut unread) = (Vec::new(), Vec::new(), Vec::new());
     let mut changes = 0.0f64;
-    for (member, history) in members {
-        let ordinal = member.ordinal;
+    for (ordinal, history) in members {
         let steady = |metric| history.and_then(|history| mean(history, metric, round, now));
         let millis_above = |metric, limit| steady(metric).filter(|seconds| *seconds > limit).map(millis);
         slow.extend(
@@ -130,16 +128,6 @@ mod tests {
         Timestamp::from_second(second).unwrap()
     }
 
-    fn member() -> MemberRecord {
-        serde_json::from_value(serde_json::json!({
-            "ordinal": 1, "subnet_id": "subnet-abcd1234", "zone": "z", "client": "127.0.0.1:2379",
-            "peer": "127.0.0.1:2380", "phase": "Running", "version": null,
-            "run": {"version": "v3.5.30", "security": {"https": true, "client_cert_auth": true},
-                    "auto_compaction": null, "quota_bytes": 1, "resources": null},
-        }))
-        .unwrap()
-    }
-
     /// A recorded series: ten seconds apart, from second 0, with the text of each reading.
     fn recorded(texts: impl Iterator<Item = String>) -> (History, Timestamp) {
         let mut history = History::default();
@@ -152,8 +140,7 @@ mod tests {
     }
 
     fn said(history: &History, now: Timestamp, conditions: &mut Vec<Condition>) -> Vec<ConditionKind> {
-        let member = member();
-        judge([(&member, Some(history))].into_iter(), at(0), Some(at(0)), (ROUND, now), conditions);
+        judge([(1, Some(history))].into_iter(), at(0), Some(at(0)), (ROUND, now), conditions);
         conditions.iter().filter(|condition| !condition.holds).map(|condition| condition.kind).collect()
     }
 
@@ -203,9 +190,9 @@ mod tests {
     fn changes_of_the_leader_that_were_planned_are_not_counted() {
         let (history, now) =
             recorded((0..7).map(|scrape_all| format!("etcd_server_leader_changes_seen_total {scrape_all}\n")));
-        let (member, mut conditions) = (member(), Vec::new());
-        judge([(&member, Some(&history))].into_iter(), at(0), None, (ROUND, now), &mut conditions);
-        judge([(&member, Some(&history))].into_iter(), at(0), Some(now), (ROUND, now), &mut conditions);
+        let mut conditions = Vec::new();
+        judge([(1, Some(&history))].into_iter(), at(0), None, (ROUND, now), &mut conditions);
+        judge([(1, Some(&history))].into_iter(), at(0), Some(now), (ROUND, now), &mut conditions);
         assert!(conditions.iter().all(|condition| condition.holds), "{conditions:?}");
     }
 

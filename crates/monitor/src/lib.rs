@@ -10,6 +10,7 @@
 //!
 //! The history is saved to a file, so that charts survive a restart. Conditions ignore the restored samples.
 
+mod external;
 mod health;
 mod history;
 mod judge;

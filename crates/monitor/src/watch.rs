@@ -9,12 +9,8 @@ use std::{
 
 use cetcd_cluster::Clusters;
 use cetcd_core::{
-    Clock, Instance, InstanceId, Status,
-    condition::Condition,
-    disk::LowWatermark,
-    epoch::Leadership,
-    reason::Fact,
-    status::{MemberRecord, Phase},
+    Clock, Instance, InstanceId, Status, condition::Condition, disk::LowWatermark, epoch::Leadership, reason::Fact,
+    status::Phase,
 };
 use cetcd_driver::{Driver, Next, Task};
 use cetcd_store::{
@@ -27,7 +23,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    Disk, Disks,
+    Disk, Disks, external,
     history::{History, Series, thinned},
     judge::{judge, judge_disks},
     metric::Metric,
@@ -205,12 +201,12 @@ impl Monitor {
             None => Vec::new(),
         };
         self.disks.lock().unwrap_or_else(PoisonError::into_inner).clone_from(&disks);
-        let members: usize = instances.iter().map(|(_, status)| status.members.len()).sum();
+        let members: usize = instances.iter().map(|(_, status)| ordinals(status).count()).sum();
         let round = self.options.round(members);
         for some in instances.chunks(CHUNK) {
             let mut readings = Vec::new();
             for (instance, status) in some {
-                readings.extend(status.members.iter().map(|member| self.read(instance, member, round)));
+                readings.extend(ordinals(status).map(|ordinal| self.read(instance, status, ordinal, round)));
             }
             let count = u32::try_from(readings.len()).unwrap_or(u32::MAX);
             let begun = tokio::time::Instant::now();
@@ -229,18 +225,28 @@ impl Monitor {
     }
 
     /// `round` is the time between two readings of a member.
-    async fn read(&self, instance: &Instance, member: &MemberRecord, round: Duration) {
-        let text = match self.clusters.metrics(instance, member).await {
-            Ok(text) => text,
-            Err(reason) => {
-                tracing::debug!(instance = %instance.id, member = member.ordinal, %reason, "no metrics");
-                return;
-            }
+    async fn read(&self, instance: &Instance, status: &Status, ordinal: u32, round: Duration) {
+        let read = match status.member(ordinal) {
+            Some(member) => match self.clusters.metrics(instance, member).await {
+                Ok(text) => Some((ordinal, text)),
+                Err(reason) => {
+                    tracing::debug!(instance = %instance.id, member = ordinal, %reason, "no metrics");
+                    None
+                }
+            },
+            None => Box::pin(external::read(&self.clusters, instance, status, ordinal)).await,
         };
+        let Some((ordinal, text)) = read else { return };
         let reading = Reading::parse(&text);
         let now = self.clock.now();
         let mut watched = self.watched();
-        let history = watched.entry(instance.id.clone()).or_default().members.entry(member.ordinal).or_default();
+        let history = watched.entry(instance.id.clone()).or_default().members.entry(ordinal).or_default();
+        // A load balancer may lead to the same member several times in one round.
+        let is_shared =
+            status.external_members().iter().any(|member| member.ordinal == ordinal && member.url.is_none());
+        if is_shared && was_read_within(history, round / 2, now) {
+            return;
+        }
         history.add(now, reading, self.options.kept_of(round));
     }
 
@@ -296,6 +302,15 @@ impl Monitor {
     }
 }
 
+fn ordinals(status: &Status) -> impl Iterator<Item = u32> {
+    let external = status.external_members().iter().map(|member| member.ordinal);
+    status.members.iter().map(|member| member.ordinal).chain(external)
+}
+
+fn was_read_within(history: &History, span: Duration, now: Timestamp) -> bool {
+    history.read_at().is_some_and(|at| now.duration_since(at).unsigned_abs() < span)
+}
+
 struct Scraping(Arc<Monitor>);
 
 impl Task for Scraping {
@@ -312,8 +327,13 @@ impl Watched {
         let since = begun(self.since);
         self.since = Some(since);
         self.calm_since = (status.phase == Phase::Running).then(|| begun(self.calm_since));
-        self.members.retain(|ordinal, _| status.member(*ordinal).is_some());
-        let members = status.members.iter().map(|member| (member, self.members.get(&member.ordinal)));
+        self.members.retain(|ordinal, _| status.has_member(*ordinal));
+        // Missing metrics are no fault if the member has no URL of its own.
+        let is_judged = |(ordinal, history): &(u32, Option<&History>)| {
+            let is_shared = status.external_members().iter().any(|one| one.ordinal == *ordinal && one.url.is_none());
+            !is_shared || history.is_some_and(|history| was_read_within(history, round * 3, now))
+        };
+        let members = ordinals(status).map(|ordinal| (ordinal, self.members.get(&ordinal))).filter(is_judged);
         judge(members, since, self.calm_since, (round, now), &mut self.conditions);
     }
 }

@@ -79,6 +79,12 @@ pub fn common_name(certificate: &[u8]) -> Option<String> {
     certificate.subject().iter_common_name().next()?.as_str().ok().map(str::to_owned)
 }
 
+/// Returns the first and the last second in which a DER certificate is valid.
+pub fn validity(certificate: &[u8]) -> Option<(Timestamp, Timestamp)> {
+    let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
+    timestamp(certificate.validity().not_before).ok().zip(timestamp(certificate.validity().not_after).ok())
+}
+
 /// Runs `read` on the first certificate in `pem`.
 pub(crate) fn with_certificate<T>(pem: &str, read: impl FnOnce(&X509Certificate<'_>) -> Result<T>) -> Result<T> {
     for block in Pem::iter_from_buffer(pem.as_bytes()) {

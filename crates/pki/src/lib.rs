@@ -18,7 +18,7 @@ pub mod tls;
 
 pub use authority::{Authority, Leaf, LeafRequest};
 pub use error::{Error, Result};
-pub use inspect::{Info, common_name, first_to_expire, inspect};
+pub use inspect::{Info, common_name, first_to_expire, inspect, validity};
 pub use names::check_dns_name;
 
 use jiff::SignedDuration;

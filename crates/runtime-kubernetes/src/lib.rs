@@ -88,12 +88,8 @@ impl Kubernetes {
 
 impl Orchestrator for Kubernetes {
     fn runtime(&self, instance: &Instance) -> Option<Orchestrated> {
-        let on = instance
-            .spec
-            .hosting
-            .kubernetes()
-            .cloned()
-            .filter(|on| self.0.options.namespaces.contains(&on.namespace))?;
+        let on =
+            instance.spec.hosting.pods().cloned().filter(|on| self.0.options.namespaces.contains(&on.namespace))?;
         let runtime = Arc::new(Runtime::new(Arc::clone(&self.0), instance.id.clone(), on));
         Some(Orchestrated {
             members: Arc::clone(&runtime) as _,

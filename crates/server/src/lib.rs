@@ -9,6 +9,7 @@ mod audit_copy;
 pub mod bundle;
 pub mod copies;
 pub mod disks;
+mod gate;
 mod hosts;
 mod launcher;
 pub mod log;

@@ -20,7 +20,7 @@ use cetcd_agent::Remote;
 use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
 use cetcd_cluster::{ClusterClient, Clusters};
 use cetcd_controller::{
-    CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, TokioSpawner, World,
+    CertificateCache, ExternalSupport, Metrics, PkiIssuer, Refreshes, TaskMetrics, TokioSpawner, World,
     backups::{BackupMetrics, Backups, Slots, StorageProbe, StoredBackups},
     prometheus::PrometheusWorld,
 };
@@ -52,6 +52,7 @@ use crate::{
     audit_copy::AuditCopy,
     copies::Copies,
     disks,
+    gate::NetworkGate,
     hosts::Hosts,
     launcher::HostSoftware,
     metering::Meter,
@@ -96,6 +97,7 @@ struct Base {
     versions: Arc<Versions>,
     /// The one that knows the passwords.
     admin: Arc<ClusterClient>,
+    gate: Arc<NetworkGate>,
     networks: Arc<Networks>,
 }
 
@@ -165,6 +167,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let listener = cetcd_endpoint::listen(listen)
         .with_context(|| format!("cannot listen on {listen}; choose another address with --listen"))?;
     let address = listener.local_addr()?;
+    base.gate.protect_api(address);
     let presented = Presented::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
     if let Some(presented) = &presented {
         let mut registry = registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -286,7 +289,9 @@ async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Ba
         // It would be a process of whichever control plane led last, and stay behind there.
         settings.prometheus.binary = Some(PathBuf::new());
     }
+    let agent = settings.runtime.remote()?.map(|(address, _)| address);
     let base = Base {
+        gate: Arc::new(NetworkGate::new(settings.external.allowed_networks.clone(), Arc::clone(&store), agent)),
         candidate,
         versions: Arc::new(versions(&settings)?),
         networks: Arc::new(settings.networks.clone()),
@@ -342,6 +347,11 @@ async fn world(
         software,
         reader: Arc::clone(&base.admin) as _,
         admin: Arc::clone(&base.admin) as _,
+        external: Arc::new(ExternalSupport {
+            gate: Arc::clone(&base.gate) as _,
+            installer: Arc::clone(&base.versions) as _,
+            images: settings.kubernetes.images.keys().cloned().collect(),
+        }),
         issuer: Arc::new(issuer(settings)),
         certificates: CertificateCache::default(),
         clock: Arc::clone(&base.clock),

@@ -7,6 +7,7 @@ mod certificates;
 mod charging;
 mod console;
 mod etcd;
+mod external;
 mod identity;
 mod internet;
 mod kubernetes;
@@ -45,6 +46,7 @@ pub use self::{
     charging::{Charging, OnExpiry},
     console::Console,
     etcd::Etcd,
+    external::External,
     identity::Identity,
     internet::Internet,
     kubernetes::Kubernetes,
@@ -98,6 +100,8 @@ pub struct Settings {
     pub store: Store,
     /// Where instances can be reached from outside.
     pub internet: Internet,
+    /// Clusters that run elsewhere and are attached.
+    pub external: External,
     /// Certificates of instances.
     pub certificates: Certificates,
     /// What instances cost, and what becomes of those that are not paid for any more.
@@ -150,6 +154,7 @@ impl Default for Settings {
             kubernetes: Kubernetes::default(),
             store: Store::default(),
             internet: Internet::default(),
+            external: External::default(),
             certificates: Certificates::default(),
             charging: Charging::default(),
             tls: Tls::default(),

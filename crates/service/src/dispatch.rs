@@ -3,6 +3,7 @@
 use std::future::Future;
 
 use cetcd_api::{Action, ActionInfo, DRY_RUN, Error, Input};
+use serde::Serialize;
 use serde_json::Value;
 
 use crate::{Context, audit, authorize, dry_run};
@@ -13,6 +14,12 @@ pub trait Handler<A: Action>: Send + Sync {
     /// Answers a request.
     fn handle(&self, context: &Context, request: A::Request)
     -> impl Future<Output = Result<A::Response, Error>> + Send;
+}
+
+/// Refuses a request that does not apply to the kind of instance that it names.
+pub trait Screen {
+    /// Runs after authorization and before the handler.
+    fn screen(&self, context: &Context, action: &ActionInfo, request: &impl Serialize) -> Result<(), Error>;
 }
 
 /// What became of a request that reached its action.
@@ -47,7 +54,7 @@ pub trait Dispatch: Send + Sync + 'static {
     ) -> impl Future<Output = Outcome> + Send;
 }
 
-async fn run<A: Action, S: Handler<A>>(
+async fn run<A: Action, S: Handler<A> + Screen>(
     service: &S,
     context: &Context,
     input: Input<'_>,
@@ -58,7 +65,8 @@ async fn run<A: Action, S: Handler<A>>(
         Err(error) => return Outcome::failed(error),
     };
     let parameters = audit::is_recorded(A::INFO).then(|| cetcd_api::redacted(A::INFO.request, &request));
-    let result = match authorize::admit(context, &request).and_then(|()| admit()) {
+    let admitted = authorize::admit(context, &request).and_then(|()| admit());
+    let result = match admitted.and_then(|()| service.screen(context, A::INFO, &request)) {
         Ok(()) if is_dry_run => Err(dry_run::check(service.handle(context, request)).await.as_listed(A::INFO)),
         Ok(()) => service.handle(context, request).await.map_err(|error| error.as_listed(A::INFO)),
         Err(error) => Err(error),
@@ -74,7 +82,7 @@ macro_rules! dispatch_all {
     ($($action:ident),* $(,)?) => {
         impl<S> Dispatch for S
         where
-            S: Send + Sync + 'static $(+ Handler<cetcd_api::actions::$action>)*,
+            S: Screen + Send + Sync + 'static $(+ Handler<cetcd_api::actions::$action>)*,
         {
             async fn dispatch(
                 &self,

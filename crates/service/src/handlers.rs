@@ -8,6 +8,7 @@ pub(crate) mod backups;
 pub(crate) mod billing;
 pub(crate) mod credentials;
 pub(crate) mod data;
+pub(crate) mod external;
 pub(crate) mod instances;
 pub(crate) mod lookup;
 pub(crate) mod monitoring;

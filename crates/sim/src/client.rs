@@ -13,7 +13,7 @@ use cetcd_api::{
         ChargePrepaidConfig, EtcdAdvancedSettings, EtcdBackupSettings, EtcdRestoreTarget, EtcdSecuritySettings,
         InstanceConfig,
     },
-    values::{AutoUpgrade, ChargeType, RenewFlag},
+    values::{AlarmType, AutoUpgrade, ChargeType, RenewFlag},
 };
 use cetcd_controller::World;
 use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
@@ -322,6 +322,10 @@ impl Client {
             }
             OperationKind::CompactHistory => {
                 self.send::<api::CompactEtcdHistory>(api::CompactEtcdHistoryRequest { instance_id }).await
+            }
+            OperationKind::DisarmNoSpace | OperationKind::DisarmCorrupt => {
+                let alarm = if kind == OperationKind::DisarmNoSpace { AlarmType::NoSpace } else { AlarmType::Corrupt };
+                self.send::<api::DisarmEtcdAlarm>(api::DisarmEtcdAlarmRequest { instance_id, alarm }).await
             }
         }
     }

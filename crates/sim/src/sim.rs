@@ -171,6 +171,11 @@ impl Sim {
             leadership: Arc::new(cetcd_core::epoch::SoleLeader::default()),
             reader: Arc::new(fakes::SimEtcd(self.clone())),
             admin: Arc::new(fakes::SimEtcd(self.clone())),
+            external: Arc::new(cetcd_controller::ExternalSupport {
+                gate: Arc::new(cetcd_fakes::ClosedGate),
+                installer: Arc::new(cetcd_fakes::FakeVersions::all_installed(&[])),
+                images: Vec::new(),
+            }),
             issuer: Arc::new(fakes::SimIssuer(self.clone())),
             certificates: CertificateCache::default(),
             clock: Arc::new(fakes::SimClock(self.clone())),

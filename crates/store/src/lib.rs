@@ -25,6 +25,7 @@ mod effect;
 pub mod election;
 mod error;
 pub mod events;
+pub mod external;
 pub mod generation;
 pub mod guard;
 pub mod issued;

@@ -4,6 +4,7 @@ import { api } from './api'
 import { common } from './common'
 import { configuration } from './configuration'
 import { connect } from './connect'
+import { external } from './external'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
@@ -20,6 +21,7 @@ export const en = {
   ...connect,
   ...outage,
   ...configuration,
+  ...external,
   ...snapshots,
   ...keys,
   ...operations,

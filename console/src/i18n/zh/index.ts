@@ -5,6 +5,7 @@ import { api } from './api'
 import { common } from './common'
 import { configuration } from './configuration'
 import { connect } from './connect'
+import { external } from './external'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
@@ -21,6 +22,7 @@ export const zh: Table = {
   ...connect,
   ...outage,
   ...configuration,
+  ...external,
   ...snapshots,
   ...keys,
   ...operations,

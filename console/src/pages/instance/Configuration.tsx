@@ -13,10 +13,17 @@ import { Authentication, Transport } from '../configuration/Security'
 import { SettingGroup } from '../configuration/Setting'
 import { AutoUpgrade, CertificateNames, Disk, LeaseCheckpoints, Limits, MaintenanceWindow, Raft } from '../configuration/Settings'
 import { Watching } from '../configuration/Watching'
+import { isExternal } from '../external/external'
+import { ExternalConfiguration } from '../external/ExternalConfiguration'
 import { useShownInstance } from './context'
 import { DangerZone } from './DangerZone'
 
 export function Configuration() {
+  const instance = useShownInstance()
+  return isExternal(instance) ? <ExternalConfiguration instance={instance} /> : <HostedConfiguration />
+}
+
+function HostedConfiguration() {
   const t = useT()
   const instance = useShownInstance()
   const read = useConfiguration(instance.InstanceId)

@@ -3,6 +3,7 @@ import { useState } from 'react'
 import { useT } from '../../i18n'
 import { Button } from '../../ui/td'
 import { DeleteInstance } from '../DeleteInstance'
+import { isExternal } from '../external/external'
 import { useShownInstance } from './context'
 
 export function DangerZone() {
@@ -10,11 +11,12 @@ export function DangerZone() {
   const instance = useShownInstance()
   const navigate = useNavigate()
   const [asking, setAsking] = useState(false)
+  const hint = isExternal(instance) ? 'external.detachHint' : 'danger.hint'
   return (
     <section className="card danger-zone" aria-labelledby="danger-zone">
       <div>
         <h2 id="danger-zone">{t('danger.title')}</h2>
-        <p className="quiet">{t(instance.DeletionProtection ? 'delete.protected' : 'danger.hint')}</p>
+        <p className="quiet">{t(instance.DeletionProtection ? 'delete.protected' : hint)}</p>
       </div>
       <Button
         theme="danger"
@@ -22,7 +24,7 @@ export function DangerZone() {
         disabled={instance.Status === 'deleting'}
         onClick={() => setAsking(true)}
       >
-        {t('danger.delete')}
+        {t(isExternal(instance) ? 'external.detach' : 'danger.delete')}
       </Button>
       {asking && (
         <DeleteInstance

@@ -5,6 +5,7 @@ import { useT } from '../../i18n'
 import { Copyable } from '../../ui/Copy'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Status } from '../../ui/Status'
+import { isExternal } from '../external/external'
 import { Banner } from '../outage/Banner'
 import { InstanceContext } from './context'
 import { FailedTask } from './FailedTask'
@@ -25,6 +26,7 @@ export function InstancePage() {
     )
   }
   if (!shown) return <Failure error={instance.error} retry={() => void instance.refetch()} />
+  const isHosted = !isExternal(shown)
   return (
     <InstanceContext value={shown}>
       <p className="crumbs">
@@ -34,9 +36,13 @@ export function InstancePage() {
         <h1>{shown.Name}</h1>
         <Status of="status" value={shown.Status} />
         <Copyable text={shown.InstanceId} />
-        <Link to="/instances/$id/connect" params={{ id }} className="button-link heading-action">
-          {t('instance.connect')}
-        </Link>
+        {isHosted ? (
+          <Link to="/instances/$id/connect" params={{ id }} className="button-link heading-action">
+            {t('instance.connect')}
+          </Link>
+        ) : (
+          <span className="status status-warn heading-action">{t('external.label')}</span>
+        )}
       </div>
       {instance.error && <Failure error={instance.error} retry={() => void instance.refetch()} />}
       <div className="headline" aria-live="polite">
@@ -46,18 +52,22 @@ export function InstancePage() {
         <Link to="/instances/$id" params={{ id }} activeOptions={{ exact: true }}>
           {t('instance.overview')}
         </Link>
-        <Link to="/instances/$id/connect" params={{ id }}>
-          {t('instance.connect')}
-        </Link>
+        {isHosted && (
+          <Link to="/instances/$id/connect" params={{ id }}>
+            {t('instance.connect')}
+          </Link>
+        )}
         <Link to="/instances/$id/metrics" params={{ id }} search={{}}>
           {t('instance.metrics')}
         </Link>
         <Link to="/instances/$id/configuration" params={{ id }}>
           {t('instance.configuration')}
         </Link>
-        <Link to="/instances/$id/access" params={{ id }}>
-          {t('instance.access')}
-        </Link>
+        {isHosted && (
+          <Link to="/instances/$id/access" params={{ id }}>
+            {t('instance.access')}
+          </Link>
+        )}
         <Link to="/instances/$id/keys" params={{ id }} search={{}}>
           {t('instance.keys')}
         </Link>
@@ -72,9 +82,11 @@ export function InstancePage() {
             {t('instance.events')}
           </Link>
         )}
-        <Link to="/instances/$id/logs" params={{ id }}>
-          {t('logs.title')}
-        </Link>
+        {isHosted && (
+          <Link to="/instances/$id/logs" params={{ id }}>
+            {t('logs.title')}
+          </Link>
+        )}
       </nav>
       <FailedTask key={id} id={id} />
       <Outlet />

@@ -7,6 +7,7 @@ import { Failure, Waiting } from '../../ui/States'
 import { Time } from '../../ui/Time'
 import { addressesOf } from '../addresses'
 import { AddressList } from '../AddressList'
+import { isExternal } from '../external/external'
 import { problemTitle, reasonLines } from '../health'
 import { Reason } from '../Reason'
 import { Steps } from '../Steps'
@@ -30,7 +31,11 @@ export function Overview() {
           <h2 id="facts">{t('facts.title')}</h2>
           <dl className="facts">
             <dt>{t('column.endpoint')}</dt>
-            <dd>{instance.Endpoint ? <AddressList addresses={addresses} /> : t('facts.noEndpoint')}</dd>
+            {isExternal(instance) ? (
+              <dd className="mono pre">{instance.Endpoint?.replaceAll(',', '\n')}</dd>
+            ) : (
+              <dd>{instance.Endpoint ? <AddressList addresses={addresses} /> : t('facts.noEndpoint')}</dd>
+            )}
             <dt>{t('column.version')}</dt>
             <dd>{instance.Version}</dd>
             <dt>{t('column.members')}</dt>
@@ -66,7 +71,7 @@ function Progress({ instance }: { instance: Etcd }) {
   const tasks = useTasks(instance.InstanceId)
   const newest = tasks.data?.[0]
   const isCreation = newest ? newest.TaskType === 'create_instance' : instance.Status === 'creating'
-  const creation = useCreation(instance.InstanceId, isCreation)
+  const creation = useCreation(instance.InstanceId, isCreation && !isExternal(instance))
   const underWay = newest?.LifeState === 'process' || instance.Status === 'creating'
   // A creation stays in sight until something else has been done: its steps say how the cluster came to be.
   if (isCreation && creation.data && (underWay || newest?.LifeState === 'failed' || tasks.data?.length === 1)) {

@@ -63,6 +63,7 @@ function Member({ member, state }: { member: EtcdMember; state: EtcdMemberState 
   return (
     <li className="member" data-member={member.Name} data-status={member.Status} data-role={is}>
       <div className="mono small">{member.Name}</div>
+      {state?.EtcdName && <div className="quiet mono small">{state.EtcdName}</div>}
       <div className="inline">
         <Status of="member" value={member.Status} />
         <span className={is === 'Leader' ? 'pill pill-leader' : 'pill'}>{t.word('role', is)}</span>

@@ -10,6 +10,7 @@ import { Select } from '../../ui/Select'
 import { Alert } from '../../ui/Notice'
 import { Input } from '../../ui/Input'
 import { given, numberOf, useForm } from '../../ui/useForm'
+import { isExternal } from '../external/external'
 import type { Policy, Snapshot } from './backups'
 
 interface Props {
@@ -206,7 +207,7 @@ export function RestoreSnapshot({ instance, snapshot, onClose }: RestoreProps) {
             onChange={setWhere}
             choices={[
               { value: 'new', label: t('snapshots.whereNew') },
-              { value: 'place', label: t('snapshots.wherePlace', { name: instance.Name }) },
+              ...(isExternal(instance) ? [] : [{ value: 'place', label: t('snapshots.wherePlace', { name: instance.Name }) }]),
             ]}
           />
         )}

@@ -17,6 +17,7 @@ use super::*;
 /// An alert about `etcd-abcd1234`, since the first second.
 pub(crate) fn alert(kind: ConditionKind) -> Alert {
     Alert {
+        external: false,
         instance: InstanceId::parse("etcd-abcd1234").unwrap(),
         name: "orders".to_owned(),
         account: "100000000001".to_owned(),

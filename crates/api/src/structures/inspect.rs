@@ -8,6 +8,8 @@ structure! {
     out EtcdMemberState {
         /// Name of the member.
         "Name" name: String => example("etcd-abcd1234-etcd-0");
+        /// The name that the member of an external cluster has in etcd. Null for a hosted member.
+        "EtcdName" etcd_name: Option<String> => example("control-plane-1");
         /// Availability zone of the member.
         "Zone" zone: String => example("ap-guangzhou-1");
         /// Pending, Running, Learner, Unhealthy or Stopped.

@@ -69,6 +69,7 @@ impl Responses for Etcd {
             id: ids(&status, record.ordinal).1,
             name: target.instance.member_name(record.ordinal),
             peer_urls: vec![record.peer_url()],
+            client_urls: Vec::new(),
             learner: false,
         };
         Ok(status.members.iter().map(member).collect())

@@ -242,7 +242,11 @@ impl Target {
             if let Some(task) = self.last_restore()?.filter(|task| task.life_state == "process") {
                 return Ok(Need::Patience(Box::new(task)));
             }
-            let status = self.client.instance(id)?.status.clone();
+            let instance = self.client.instance(id)?;
+            if crate::attach::is_external(&instance) {
+                return Ok(Need::Nothing("it is an external cluster"));
+            }
+            let status = instance.status.clone();
             let health = self.client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
             let condition = |kind: &str| health.conditions.iter().flatten().find(|one| one.kind == kind);
             let blocker = match (condition("MembersObserved").filter(|one| !one.holds), condition("Quorum")) {

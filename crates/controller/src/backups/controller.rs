@@ -12,6 +12,7 @@ use cetcd_core::{
         plan::{self, Next, Observation},
     },
     event::{Event, EventKind, Level},
+    observed::Observed,
 };
 use cetcd_store::{
     Compare, Txn, events,
@@ -26,6 +27,7 @@ use super::{
 };
 use crate::{
     Error, Result, World,
+    external::backups::for_restore_test,
     observe::{Memory, observe},
     reading::Reading,
     reconcile::is_restore_blocked,
@@ -271,7 +273,11 @@ impl BackupController {
     async fn take(&mut self, seen: &Records, name: &str) -> Result<BackupOutcome> {
         let snapshot = named(seen, name)?;
         let Some(instance) = &seen.instance else { return Ok(BackupOutcome::Gone) };
-        let observed = observe(&self.world, &self.reading, &instance.value, &seen.status, &mut self.memory).await?;
+        let observed = if instance.value.spec.hosting.is_hosted() {
+            observe(&self.world, &self.reading, &instance.value, &seen.status, &mut self.memory).await?
+        } else {
+            Observed::default()
+        };
         let cluster = Cluster {
             instance,
             status: &seen.status,
@@ -307,9 +313,11 @@ impl BackupController {
         let Some(mut slot) = self.world.slots.try_restore_test(&self.id) else {
             return Ok(BackupOutcome::Waiting(now.saturating_add(TEST_AGAIN).ok()));
         };
+        let instance = seen.instance.as_ref().map(|instance| &instance.value);
+        let tested = for_restore_test(&self.world.external, instance, &snapshot.value);
         let outcome = tokio::select! {
             biased;
-            outcome = self.world.backups.test_restore(&snapshot.value, self.world.software.as_ref()) => Some(outcome),
+            outcome = self.world.backups.test_restore(&tested, self.world.software.as_ref()) => Some(outcome),
             () = slot.is_in_the_way() => None,
             () = self.overtaken() => None,
         };

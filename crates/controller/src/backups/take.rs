@@ -18,7 +18,7 @@ use jiff::Timestamp;
 use zeroize::Zeroizing;
 
 use super::{BackupError, Cause, Source, Taken};
-use crate::{Error, Result, World, certificate_cache::Certificates, observe::target};
+use crate::{Error, Result, World, certificate_cache::Certificates, external, observe::target};
 
 /// How often the outcome of a try is written again that lost a race to another writer of its record.
 const ATTEMPTS: usize = 8;
@@ -43,7 +43,12 @@ pub(crate) async fn take_now(
         return Err(Error::Conflict { what: format!("the snapshot {}", snapshot.name) });
     }
     let since = world.clock.now();
-    let taken = match source(cluster) {
+    let source = if cluster.instance.value.spec.hosting.is_hosted() {
+        source(cluster)
+    } else {
+        external::backups::source(&world.clusters(), &cluster.instance.value, cluster.status).await
+    };
+    let taken = match source {
         Some(source) => match log_in(world, &snapshot, &source.target).await? {
             Ok(login) => world.backups.take(&snapshot, &Source { login, ..source }).await,
             Err(refused) => Err(refused),
@@ -114,7 +119,7 @@ async fn log_in(world: &World, snapshot: &Snapshot, member: &Target) -> Result<R
         let reason = format!("etcd rejected the login of `{user}`: the user name or password is wrong; {way_out}");
         return Ok(Err(BackupError { reason, cause: Cause::Refused }));
     }
-    if user != "root" {
+    if user != "root" || member.external.is_some() {
         return Ok(Ok(Some(login)));
     }
     // Beside those that are known: another may be root's by the time of the next question.

@@ -2,15 +2,16 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cetcd_core::{Backoff, epoch::Leadership};
+use cetcd_core::{Backoff, InstanceId, epoch::Leadership};
 use cetcd_driver::{Next, Task};
 use cetcd_store::view::View;
 use tracing::Instrument;
 
 use super::Options;
 use crate::{
-    Error, Reconciled, Reconciler,
+    Error, Reconciled, Reconciler, Result,
     backups::{BackupController, BackupOutcome},
+    external::ExternalReconciler,
     fence::while_leading,
 };
 
@@ -20,8 +21,29 @@ const LONGEST_BRIEF_PAUSE: Duration = Duration::from_millis(100);
 /// The longest pause of a backup controller. A change of its records wakes it earlier.
 const LONGEST_INTERVAL: Duration = Duration::from_secs(600);
 
+pub(super) enum AnyReconciler {
+    Hosted(Box<Reconciler>),
+    External(Box<ExternalReconciler>),
+}
+
+impl AnyReconciler {
+    fn id(&self) -> &InstanceId {
+        match self {
+            Self::Hosted(reconciler) => reconciler.id(),
+            Self::External(reconciler) => reconciler.id(),
+        }
+    }
+
+    async fn reconcile(&mut self) -> Result<Reconciled> {
+        match self {
+            Self::Hosted(reconciler) => reconciler.reconcile().await,
+            Self::External(reconciler) => Box::pin(reconciler.reconcile()).await,
+        }
+    }
+}
+
 pub(super) struct Reconciling {
-    pub reconciler: Reconciler,
+    pub reconciler: AnyReconciler,
     pub pace: Arc<Pace>,
 }
 

@@ -12,6 +12,7 @@ use super::{
 };
 use crate::{
     EtcdVersion,
+    external::Attachment,
     network::OnKubernetes,
     operation::{Operation, Pause},
     owner::Owner,
@@ -32,8 +33,8 @@ pub struct Spec {
     /// Requests that cannot be withdrawn. A cancel keeps them.
     #[serde(flatten)]
     pub requests: Requests,
-    /// Where the members run. It never changes.
-    #[serde(default, rename = "kubernetes", skip_serializing_if = "Hosting::is_process")]
+    /// Where the members run. Only the endpoints and credentials of an external cluster can change.
+    #[serde(flatten)]
     pub hosting: Hosting,
 }
 
@@ -130,13 +131,24 @@ pub struct Requests {
 
 /// Where the members of an instance run.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(from = "Option<OnKubernetes>", into = "Option<OnKubernetes>")]
+#[serde(from = "StoredHosting", into = "StoredHosting")]
 pub enum Hosting {
     /// As processes on the service's host, or under its agent.
     #[default]
     Process,
     /// As pods.
     Kubernetes(OnKubernetes),
+    /// Somewhere else. cetcd changes the cluster only when its owner requests an operation.
+    External(Box<Attachment>),
+}
+
+/// The keys of [`Hosting`] in the stored record.
+#[derive(Serialize, Deserialize)]
+struct StoredHosting {
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    kubernetes: Option<OnKubernetes>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    external: Option<Box<Attachment>>,
 }
 
 impl Hosting {
@@ -148,15 +160,26 @@ impl Hosting {
     /// The namespace and endpoint kind, if the members are pods.
     pub fn kubernetes(&self) -> Option<&OnKubernetes> {
         match self {
-            Self::Process => None,
+            Self::Process | Self::External(_) => None,
             Self::Kubernetes(on) => Some(on),
         }
+    }
+
+    /// How the cluster is reached, if it is external.
+    pub fn external(&self) -> Option<&Attachment> {
+        if let Self::External(attachment) = self { Some(attachment) } else { None }
+    }
+
+    /// Where cetcd runs pods for the instance: its members, or the restore tests of an external cluster.
+    pub fn pods(&self) -> Option<&OnKubernetes> {
+        self.kubernetes().or_else(|| self.external()?.restore_tests.as_ref())
     }
 
     /// Whether cetcd runs the members, and so may change them without being asked.
     pub fn is_hosted(&self) -> bool {
         match self {
             Self::Process | Self::Kubernetes(_) => true,
+            Self::External(_) => false,
         }
     }
 }
@@ -167,9 +190,15 @@ impl From<Option<OnKubernetes>> for Hosting {
     }
 }
 
-impl From<Hosting> for Option<OnKubernetes> {
+impl From<StoredHosting> for Hosting {
+    fn from(stored: StoredHosting) -> Self {
+        stored.external.map_or_else(|| stored.kubernetes.into(), Self::External)
+    }
+}
+
+impl From<Hosting> for StoredHosting {
     fn from(hosting: Hosting) -> Self {
-        hosting.kubernetes().cloned()
+        Self { kubernetes: hosting.kubernetes().cloned(), external: hosting.external().cloned().map(Box::new) }
     }
 }
 

@@ -1,9 +1,9 @@
 //! The rules of the planner, in the one order in which they are asked. `docs/rules.md` is made of this table.
 
-use Scope::{Any, Hosted};
+use Scope::{Any, External, Hosted};
 
 use super::{
-    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, internet, jobs,
+    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, external, internet, jobs,
     maintenance, membership, nodes, peer_urls, recovery, requested, restart, restore, rollback, rolling, space,
     unresponsive,
 };
@@ -12,16 +12,18 @@ use crate::instance::Hosting;
 /// The clusters that a rule applies to.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Scope {
-    /// Every cluster. The rule changes only cetcd's own records and workloads, or carries out a request of the owner.
+    /// Every cluster. The rule changes only cetcd's own records.
     Any,
     /// Only clusters whose members cetcd runs.
     Hosted,
+    /// Only external clusters. The rule changes a cluster only to carry out a request of its owner.
+    External,
 }
 
 impl Scope {
     /// Whether the planner asks a rule of this scope about such a cluster.
     pub fn covers(self, hosting: &Hosting) -> bool {
-        self == Any || hosting.is_hosted()
+        self == Any || (self == Hosted) == hosting.is_hosted()
     }
 }
 
@@ -83,10 +85,17 @@ pub const RULES: &[Rule] = &[
         "无法观测成员时不做任何操作，已提交的变更也会等待。",
         unobserved,
     ),
+    rule(
+        "detach",
+        External,
+        "Detaching the external cluster: deleting its records and credentials. The cluster keeps running.",
+        "解除接入外部集群：删除其记录和凭证。集群继续运行。",
+        external::detach,
+    ),
     // A dead member of an instance that is deleted stays dead.
     rule(
         "delete",
-        Any,
+        Hosted,
         "Deleting the instance: closing the endpoint, stopping the members, then removing data and records.",
         "删除实例：先关闭入口，再停止成员，最后删除数据和记录。",
         creation::delete,
@@ -100,7 +109,7 @@ pub const RULES: &[Rule] = &[
     ),
     rule(
         "pause",
-        Any,
+        Hosted,
         "Leaving the instance untouched while it is paused.",
         "人工操作期间不对实例做任何处理。",
         requested::pause,
@@ -375,7 +384,7 @@ pub const RULES: &[Rule] = &[
     }),
     rule(
         "monitor",
-        Any,
+        Hosted,
         "Setting up the attached Prometheus to scrape every member.",
         "配置指定的 Prometheus，使其抓取每个成员。",
         |inputs| (!inputs.observed.monitored).then(|| Action::StartMonitoring.because(Fact::NotMonitored)),
@@ -396,10 +405,17 @@ pub const RULES: &[Rule] = &[
     ),
     rule(
         "operate",
-        Any,
+        Hosted,
         "Running a requested leadership transfer, defragmentation or compaction.",
         "按用户的请求转移 Leader、整理碎片或压缩历史版本。",
         requested::operate,
+    ),
+    rule(
+        "operate-external",
+        External,
+        "Defragmenting, compacting or disarming an alarm of an external cluster, as its owner requested.",
+        "按所有者的请求，为外部集群整理碎片、压缩历史版本或解除告警。",
+        external::operate,
     ),
     // After all that moves leadership for reasons of its own: the two would undo each other.
     rule(

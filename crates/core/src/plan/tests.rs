@@ -10,6 +10,7 @@ mod cancel;
 mod cluster;
 mod defragment;
 mod doubt;
+mod external;
 mod guarded;
 mod halt;
 mod healing;

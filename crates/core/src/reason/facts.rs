@@ -69,6 +69,35 @@ facts! {
         "clients are blocked because the prepaid period expired at {at}" / "预付费已于 {at} 到期，此后客户端无法连接",
     LeaseEnded { at: Timestamp } "the prepaid period expired at {at}" / "预付费已于 {at} 到期",
 
+    // External clusters.
+    CannotConnect { url: String, error: String } "cannot connect to {url}: {error}" / "无法连接 {url}：{error}",
+    ReadFails { url: String, error: String }
+        "the member at {url} responds, but cannot serve a linearizable read: {error}"
+        / "{url} 上的成员有响应，但无法完成线性一致读：{error}",
+    CredentialsRejected "etcd rejects the credentials" / "etcd 拒绝了凭证",
+    OtherClusterResponds { url: String, cluster: String, wanted: String }
+        "the member at {url} belongs to another cluster (cluster ID {cluster}, expected {wanted})"
+        / "{url} 上的成员属于另一个集群（集群 ID 为 {cluster}，应为 {wanted}）",
+    ExternalMemberDown { ordinal: u32, name: String, url: String, error: String }
+        "member {ordinal} ({name}) is not serving requests at {url}: {error}"
+        / "成员 {ordinal}（{name}）无法在 {url} 提供服务：{error}",
+    ExternalMemberGone { ordinal: u32, name: String, url: String }
+        "another cluster responds at {url}, the address of member {ordinal} ({name})"
+        / "成员 {ordinal}（{name}）的地址 {url} 上响应的是另一个集群",
+    NoDirectUrl { ordinal: u32, name: String }
+        "cetcd has no direct connection to member {ordinal} ({name})" / "cetcd 无法直接连接成员 {ordinal}（{name}）",
+    TooFewMembersToDefragment { serving: usize, voters: usize }
+        "defragmentation is not safe, because only {serving} of {voters} voting members are known to be healthy"
+        / "{voters} 个投票成员中只有 {serving} 个确认健康，无法安全地整理碎片",
+    CorruptAlarmRaised "the cluster has raised a CORRUPT alarm" / "集群已触发 CORRUPT 告警",
+    ServerCertificateExpiry { url: String, until: Timestamp }
+        "the server certificate at {url} is valid only until {until}" / "{url} 的服务端证书有效期至 {until}",
+    AttachedCertificateExpiry { until: Timestamp }
+        "the client certificate that cetcd connects with is valid only until {until}"
+        / "cetcd 连接所用的客户端证书有效期至 {until}",
+    AttachedCaExpiry { until: Timestamp }
+        "the cluster's CA certificate is valid only until {until}" / "集群的 CA 证书有效期至 {until}",
+
     // What a person asked for.
     Paused { since: Timestamp } "the instance was paused at {since}" / "实例已于 {since} 暂停托管",
     Requested "a user requested this operation" / "用户请求了此操作",

@@ -64,6 +64,7 @@ impl Service {
         if wanted == current.value {
             return Ok(true);
         }
+        crate::handlers::external::scope::require_allowed_change(&current.value, &wanted.spec)?;
         self.authorize_change(context, &gate.instance, &wanted)?;
         crate::changes::ownership::require_owner(context, &gate.instance.spec, &wanted.spec)?;
         self.require_runtime(Some(&gate.instance.spec), &wanted.spec)?;

@@ -88,6 +88,9 @@ pub(crate) fn being_deleted(id: &InstanceId) -> Error {
 
 /// The address that clients use, from when it first served: before, connecting to it could only fail.
 pub(crate) fn endpoint(instance: &Instance, status: &Status) -> Option<String> {
+    if let Some(attachment) = instance.spec.hosting.external() {
+        return Some(attachment.endpoints.join(","));
+    }
     let serving = || status.conditions.iter().any(|c| c.kind == ConditionKind::EndpointServing && c.holds);
     let address = status.endpoint.filter(|_| status.observed_generation > 0 || serving())?;
     let scheme = if instance.spec.cluster.security.https { "https" } else { "http" };

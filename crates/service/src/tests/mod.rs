@@ -20,6 +20,7 @@ mod effects;
 mod ending_access;
 mod etcd_users;
 mod events;
+mod external;
 mod health;
 mod inspect;
 mod instances;

@@ -195,6 +195,7 @@ fn member(listed: &crate::cluster::Listed) -> ClusterMember {
         id: listed.id,
         name: if listed.started { format!("member-{}", listed.id) } else { String::new() },
         peer_urls: listed.urls.iter().map(|peer| format!("https://{peer}")).collect(),
+        client_urls: Vec::new(),
         learner: listed.learner && !listed.flag_cleared,
     }
 }

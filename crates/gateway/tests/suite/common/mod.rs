@@ -78,6 +78,12 @@ macro_rules! answers {
 }
 for_each_action!(answers);
 
+impl cetcd_service::Screen for Fake {
+    fn screen(&self, _: &Context, _: &cetcd_api::ActionInfo, _: &impl serde::Serialize) -> Result<(), ApiError> {
+        Ok(())
+    }
+}
+
 struct Fixed(Arc<Mutex<Rights>>);
 
 impl Credentials for Fixed {

@@ -10,6 +10,7 @@ use cetcd_api::{
 use cetcd_core::{
     EtcdVersion, Instance, InstanceId,
     backup::{Contents, Outline, Snapshot, SnapshotState},
+    external::reader_of,
     instance::{Auth, ClusterSpec, DEFAULT_SIZE, LARGEST_QUOTA, Meta, Requests, Restore, Spec},
     plan::restore::would_back_up,
     task::TaskKind,
@@ -118,18 +119,16 @@ impl Service {
 
     /// The desired state of the instance that a snapshot was taken from, as far as the caller may know it.
     fn original(&self, context: &Context, id: &InstanceId, contents: &Contents) -> Option<Spec> {
-        if let Some(instance) = self.find(context, id.as_str()) {
+        if let Some(instance) = self.find(context, id.as_str()).filter(|instance| instance.spec.hosting.is_hosted()) {
             return Some(instance.spec.clone());
         }
         let snapshots = self.visible_snapshots(context, id.as_str()).ok()?;
         Some(Outline::newest(snapshots.iter().map(AsRef::as_ref))?.clone().into_spec(self.version_for(contents)))
     }
 
-    /// The version that wrote the snapshot if it is still offered, otherwise the newest patch of the same minor version.
+    /// The version that wrote the snapshot if it is still offered, otherwise the closest one that can read it.
     fn version_for(&self, contents: &Contents) -> EtcdVersion {
-        let (own, offered) = (&contents.version, self.offered());
-        let patch = offered.iter().find(|other| (other.major, other.minor) == (own.major, own.minor));
-        patch.filter(|_| !offered.contains(own)).unwrap_or(own).clone()
+        reader_of(&contents.version, &self.offered()).unwrap_or(&contents.version).clone()
     }
 
     /// The VPC, the members' subnets and the endpoint's subnet. Each is as requested, else as in the original if that fits
@@ -152,7 +151,9 @@ impl Service {
         let vpc_id = vpc_id.ok_or_else(|| Error::missing_parameter("NewInstance.VpcId"))?;
         let all: Vec<String> =
             self.networks.vpc(region, &vpc_id).iter().flat_map(|vpc| &vpc.subnets).map(|one| one.id.clone()).collect();
-        let own = like.map(|spec| spec.cluster.subnet_ids.clone()).filter(|own| own.iter().all(|id| all.contains(id)));
+        // An external cluster has no subnets.
+        let own = like.map(|spec| spec.cluster.subnet_ids.clone());
+        let own = own.filter(|own| !own.is_empty() && own.iter().all(|id| all.contains(id)));
         let service =
             service.or_else(|| like.map(|spec| spec.cluster.service_subnet_id.clone()).filter(|id| all.contains(id)));
         let subnets = subnets.or(own).unwrap_or(all);

@@ -9,6 +9,14 @@ use crate::Service;
 impl Service {
     /// Returns the targets of the members that may respond, the healthy ones first.
     pub(crate) async fn answering(&self, instance: &Instance) -> Result<Vec<Target>, Error> {
+        if !instance.spec.hosting.is_hosted() {
+            let cluster = self.clusters.targets.external(instance).await;
+            let cluster = cluster.map_err(|reason| unresponsive(&instance.id, &reason))?;
+            let status = self.view.status(&instance.id);
+            return Ok(
+                cluster.targets(status.iter().flat_map(|status| &status.external).flat_map(|known| &known.serving))
+            );
+        }
         let mut members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
         members.retain(|member| matches!(member.phase, MemberPhase::Running | MemberPhase::Unhealthy));
         members.sort_by_key(|member| (member.phase != MemberPhase::Running, member.ordinal));

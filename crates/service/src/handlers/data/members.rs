@@ -22,6 +22,10 @@ impl Handler<DescribeEtcdMembers> for Service {
     ) -> Result<DescribeEtcdMembersResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
         let status = self.view.status(&instance.id);
+        if let Some(status) = status.as_ref().filter(|_| !instance.spec.hosting.is_hosted()) {
+            let members = self.external_members(&instance, status, self.is_out_of_date(&instance, context.now)).await;
+            return Ok(DescribeEtcdMembersResponse { members: Some(members) });
+        }
         let records = status.as_ref().map_or(&[][..], |status| &status.members);
         let all = join_all(records.iter().map(|member| self.clusters.status(&instance, member))).await;
         let furthest = all.iter().flatten().map(applied).max().unwrap_or(0);
@@ -39,22 +43,30 @@ impl Handler<DescribeEtcdMembers> for Service {
 }
 
 /// How far a member is in the log that all of them share.
-fn applied(status: &MemberStatus) -> u64 {
+pub(crate) fn applied(status: &MemberStatus) -> u64 {
     status.applied_index.unwrap_or(status.raft_index)
 }
 
 fn shown(instance: &Instance, record: &MemberRecord, status: Option<&MemberStatus>, furthest: u64) -> EtcdMemberState {
     let scheme = if instance.spec.cluster.security.https { "https" } else { "http" };
+    let known = EtcdMemberState {
+        name: instance.id.member_name(record.ordinal),
+        zone: record.zone.clone(),
+        status: record.phase.as_str().to_owned(),
+        endpoint: format!("{scheme}://{}", record.client),
+        ..EtcdMemberState::default()
+    };
+    with_status(known, status, furthest)
+}
+
+/// Adds what the member itself reported.
+pub(crate) fn with_status(known: EtcdMemberState, status: Option<&MemberStatus>, furthest: u64) -> EtcdMemberState {
     let role = |status: &MemberStatus| match (status.leader_id == Some(status.member_id), status.learner) {
         (true, _) => "Leader",
         (false, true) => "Learner",
         (false, false) => "Voter",
     };
     EtcdMemberState {
-        name: instance.id.member_name(record.ordinal),
-        zone: record.zone.clone(),
-        status: record.phase.as_str().to_owned(),
-        endpoint: format!("{scheme}://{}", record.client),
         role: status.map(|status| role(status).to_owned()),
         version: status.map(|status| format!("v{}", status.version)),
         raft_term: status.map(|status| status.raft_term),
@@ -63,5 +75,6 @@ fn shown(instance: &Instance, record: &MemberRecord, status: Option<&MemberStatu
         revision: status.map(|status| u64::try_from(status.revision).unwrap_or(0)),
         database_size: status.map(|status| status.database_bytes),
         database_in_use: status.and_then(|status| status.database_bytes_in_use),
+        ..known
     }
 }

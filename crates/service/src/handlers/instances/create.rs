@@ -98,7 +98,7 @@ impl Handler<CreateEtcdInstance> for Service {
 }
 
 /// Others took every place that was looked at.
-fn overtaken() -> Error {
+pub(crate) fn overtaken() -> Error {
     Error::new(
         Code::ResourceInUse,
         "The request conflicted with other requests that are creating instances. Try again.",
@@ -122,13 +122,9 @@ impl Service {
         retry(attempts, || self.try_create(context, wanted, kind)).await?.ok_or_else(overtaken)
     }
 
-    /// `None` where another creation of this account and region came between, or the drawn ID is taken.
-    async fn try_create(
-        &self,
-        context: &Context,
-        wanted: &Wanted,
-        kind: TaskKind,
-    ) -> Result<Option<InstanceId>, Error> {
+    /// Fails if the account has no room for another instance. Returns the key that a creation must compare and write, and its
+    /// revision.
+    pub(crate) async fn require_quota(&self, context: &Context) -> Result<(String, u64), Error> {
         // Every creation moves this key. The view counts all of them up to its revision, and the transaction holds
         // only while it has not moved on: two creations never take the same place.
         let quota_key = records::quota_key(&context.account, &context.region);
@@ -139,7 +135,17 @@ impl Service {
         if self.view.count_of(&context.account, &context.region) >= limit {
             return Err(quota_reached(limit, &context.region));
         }
+        Ok((quota_key, revision))
+    }
 
+    /// `None` where another creation of this account and region came between, or the drawn ID is taken.
+    async fn try_create(
+        &self,
+        context: &Context,
+        wanted: &Wanted,
+        kind: TaskKind,
+    ) -> Result<Option<InstanceId>, Error> {
+        let (quota_key, revision) = self.require_quota(context).await?;
         let (monitor, extra) = self.choose(context, &wanted.watch).await?;
         let kubernetes = self.networks.vpc(&context.region, &wanted.spec.cluster.vpc_id).and_then(Vpc::on_kubernetes);
         let instance = Instance {

@@ -17,7 +17,7 @@ use jiff::Timestamp;
 
 use crate::{
     Context, Handler, Service,
-    handlers::{lookup, monitoring::health::UNKNOWN_MEMBER},
+    handlers::{external, lookup, monitoring::health::UNKNOWN_MEMBER},
 };
 
 /// The length of a page where the request names none.
@@ -118,7 +118,8 @@ fn shown(instance: &Instance, status: Option<&Status>, changing: Option<TaskKind
     // What members went back to, where an upgrade failed.
     let version = status.map_or(&spec.cluster.version, |status| status.version(spec)).to_string();
     let members = status.map_or_else(Vec::new, |status| {
-        status.members.iter().map(|member| shown_member(&instance.id, member, &version)).collect()
+        let external = status.external_members().iter().map(|member| external::members::listed(&instance.id, member));
+        status.members.iter().map(|member| shown_member(&instance.id, member, &version)).chain(external).collect()
     });
     Etcd {
         instance_id: instance.id.as_str().to_owned(),

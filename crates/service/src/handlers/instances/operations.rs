@@ -129,7 +129,7 @@ impl Handler<DescribeEtcdMemberLog> for Service {
 
 impl Service {
     /// Accepts an operation, as a change with a task.
-    async fn operate(
+    pub(crate) async fn operate(
         &self,
         context: &Context,
         id: &str,
@@ -153,7 +153,7 @@ impl Service {
 
     /// The ordinal of the member that has this name or number.
     fn member(&self, id: &InstanceId, name: &str) -> Result<u32, Error> {
-        let is_member = |ordinal: &u32| self.view.status(id).is_some_and(|status| status.member(*ordinal).is_some());
+        let is_member = |ordinal: &u32| self.view.status(id).is_some_and(|status| status.has_member(*ordinal));
         id.member_ordinal(name).or_else(|| name.parse().ok()).filter(is_member).ok_or_else(|| {
             Error::new(
                 Code::ResourceNotFound,

@@ -115,7 +115,8 @@ impl Service {
 
     fn next_command(&self, instance: &Instance, worst: &Condition, now: Timestamp) -> String {
         let step = self.next_step(instance, now).filter(|step| step.answers(worst.kind));
-        step.map_or_else(|| worst.kind.next_command(&instance.id), |step| step.command(&instance.id))
+        let is_external = !instance.spec.hosting.is_hosted();
+        step.map_or_else(|| worst.kind.next_command_for(&instance.id, is_external), |step| step.command(&instance.id))
     }
 }
 
@@ -139,9 +140,10 @@ fn doing(context: &Context, activity: &Activity) -> EtcdActivity {
 }
 
 fn shown(context: &Context, instance: &Instance, condition: &Condition, step: Option<&NextStep>) -> EtcdCondition {
+    let is_external = !instance.spec.hosting.is_hosted();
     let advice = match step.filter(|step| step.answers(condition.kind)) {
         Some(step) => context.language.of(step.advice(&instance.id)),
-        None => condition::for_instance(context.language.of(condition.kind.advice()), &instance.id),
+        None => condition::for_instance(context.language.of(condition.kind.advice_for(is_external)), &instance.id),
     };
     EtcdCondition {
         kind: condition.kind.as_str().to_owned(),

@@ -179,6 +179,7 @@ fn task(language: Language, name: &str) -> &str {
         "move_leader" => ["transfer leadership", "转移 Leader"],
         "defragment_members" => ["defragment members", "整理碎片"],
         "compact_history" => ["compact the history", "压缩历史版本"],
+        "disarm_alarm" => ["disarm an alarm", "解除告警"],
         _ => [name, name],
     })
 }

@@ -1,0 +1,33 @@
+// 外部集群。
+
+import type { external as en } from '../en/external'
+
+export const external: Record<keyof typeof en, string> = {
+  'external.alarm': '告警',
+  'external.asUser': '用户 {user}',
+  'external.attach': '接入现有集群',
+  'external.attachHint': 'cetcd 会监控并备份在别处运行的集群。它不会修复该集群，只在您提出请求时才进行变更。',
+  'external.caCert': 'CA 证书（PEM，使用 https 时必填）',
+  'external.caUntil': 'CA 有效期至 {date}',
+  'external.cert': '客户端证书（PEM）',
+  'external.certUntil': '客户端证书有效期至 {date}',
+  'external.compactHint': '压缩后将无法再读取或监听当前版本之前的历史版本，且无法撤销。Kubernetes 会自行压缩它的 etcd。',
+  'external.connection': '地址与凭证',
+  'external.defragmentHint': '成员在整理期间无法提供服务，并且需要足以容纳一份数据副本的磁盘空间。Leader 最后整理。',
+  'external.detach': '解除接入',
+  'external.detachHint': '集群保持原样继续运行。cetcd 将停止监控和备份，并删除已保存的凭证。',
+  'external.detachTitle': '解除接入 {name}？',
+  'external.disarmHint': '请先排除原因。只要数据库仍超出配额，NOSPACE 就会再次触发。解除 CORRUPT 后，数据不一致的成员会重新为客户端提供服务。',
+  'external.endpoints': '客户端 URL',
+  'external.endpointsHint': '最好为每个成员各填一个，例如 https://10.0.0.11:2379。也可以填写负载均衡器的地址。',
+  'external.key': '客户端私钥（PEM）',
+  'external.label': '外部集群，不会自动修复',
+  'external.newCluster': '接受 ID 不同的重建集群',
+  'external.onRequest': '仅按请求执行',
+  'external.password': '密码',
+  'external.replaceHint': '请填写全部凭证，包括未变更的部分。新凭证通过检查后才会替换已保存的凭证。',
+  'external.sameCluster': '必须是同一个集群（{id}）',
+  'external.submit': '接入',
+  'external.user': 'etcd 用户',
+  'external.userHint': '须具有 root 角色。',
+}

@@ -1,0 +1,124 @@
+//! External clusters, which cetcd monitors and backs up but does not run.
+
+use crate::values::AlarmType;
+
+action! {
+    /// Attaches an etcd cluster that runs elsewhere, as an instance that is external and not self-healing. cetcd monitors
+    /// it and backs it up, and changes it only on request. The request fails, and stores nothing, unless cetcd can connect
+    /// and the credentials allow a snapshot. DescribeEtcdInstances shows the instance with the VpcId `(external)`.
+    /// DeleteEtcdInstance detaches the cluster and leaves it running.
+    changes AttachEtcdCluster in "etcd" {
+        access: Write on NewInstance,
+        extension: true,
+        errors: [
+            FailedOperation,
+            InternalErrorUnexpectedInternal,
+            InvalidParameterValue,
+            LimitExceededQuotaEtcdLimit,
+            OperationDenied,
+        ],
+        request: AttachEtcdClusterRequest {
+            /// Name of the instance, 1 to 60 characters.
+            "Name" name: String => length(1, 60), example("kubeadm");
+            /// Description of the instance.
+            "Description" description: Option<String> => length(0, 256), multiline(), example("the control plane of prod");
+            /// Client URLs of the cluster, 1 to 16, all with http or all with https. One URL for each member is best. A
+            /// single member or a load balancer also works.
+            "Endpoints" endpoints: Vec<String> => items(1, 16), length(1, 300), example("[\"https://192.0.2.1:2379\"]");
+            /// CA certificates that the members' certificates are verified against, in PEM. Required for https.
+            "CaCert" ca_cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            /// Client certificate, in PEM.
+            "Cert" cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            /// Private key of the client certificate, in PEM and not encrypted.
+            "Key" key: Option<String> => length(0, 65536), multiline(), sensitive(), example("(PEM)");
+            /// An etcd user with the role root.
+            "User" user: Option<String> => length(0, 256), example("root");
+            /// Password of that user.
+            "Password" password: Option<String> => length(0, 1024), sensitive(), example("correct horse");
+        }
+        response: AttachEtcdClusterResponse {
+            /// ID of the new instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+        }
+        example_request: r#"{"Name":"legacy","Endpoints":["https://192.0.2.1:2379"],"CaCert":"-----BEGIN CERTIFICATE-----","User":"root","Password":"correct horse"}"#,
+        example_response: r#"{"Response":{"InstanceId":"etcd-abcd1234","RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Replaces the credentials of an external cluster, and optionally its endpoints. Give all credentials, including those
+    /// that stay the same. They are checked as in AttachEtcdCluster, and a failed check changes nothing.
+    changes ModifyEtcdAttachment in "etcd" {
+        access: Secret on Instance("InstanceId"),
+        extension: true,
+        errors: [FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound],
+        request: ModifyEtcdAttachmentRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Client URLs of the cluster, at most 16. Default: the current ones.
+            "Endpoints" endpoints: Option<Vec<String>> => items(0, 16), length(1, 300), example("[\"https://192.0.2.1:2379\"]");
+            /// CA certificates that the members' certificates are verified against, in PEM. Required for https.
+            "CaCert" ca_cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            /// Client certificate, in PEM.
+            "Cert" cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            /// Private key of the client certificate, in PEM and not encrypted.
+            "Key" key: Option<String> => length(0, 65536), multiline(), sensitive(), example("(PEM)");
+            /// An etcd user with the role root.
+            "User" user: Option<String> => length(0, 256), example("root");
+            /// Password of that user.
+            "Password" password: Option<String> => length(0, 1024), sensitive(), example("correct horse");
+            /// Whether to accept a different cluster ID, such as after the cluster was rebuilt. Retention then replaces the
+            /// earlier cluster's scheduled snapshots with the new one's. Default: false.
+            "AcceptNewCluster" accept_new_cluster: Option<bool> => example("false");
+        }
+        response: ModifyEtcdAttachmentResponse {}
+        example_request: r#"{"InstanceId":"etcd-abcd1234","User":"root","Password":"correct horse"}"#,
+        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Returns how cetcd connects to an external cluster. The response has no keys or passwords.
+    reads DescribeEtcdAttachment in "etcd" {
+        access: Read on Instance("InstanceId"),
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
+        request: DescribeEtcdAttachmentRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+        }
+        response: DescribeEtcdAttachmentResponse {
+            /// The client URLs that were given.
+            "Endpoints" endpoints: Vec<String> => example("[\"https://192.0.2.1:2379\"]");
+            /// ID of the cluster, in hexadecimal.
+            "ClusterId" cluster_id: String => example("cdf818194e3a8c32");
+            /// The etcd user that cetcd logs in as. Null if it uses no password.
+            "User" user: Option<String> => example("root");
+            /// When the client certificate expires, RFC 3339 in UTC. Null if there is none.
+            "CertExpiresAt" cert_expires_at: Option<String> => example("2027-11-23T10:00:00Z");
+            /// When the first CA certificate expires, RFC 3339 in UTC. Null for plain HTTP.
+            "CaExpiresAt" ca_expires_at: Option<String> => example("2036-11-23T10:00:00Z");
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
+        example_response: r#"{"Response":{"Endpoints":["http://192.0.2.1:2379"],"ClusterId":"cdf818194e3a8c32","User":"root","CertExpiresAt":null,"CaExpiresAt":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Disarms an alarm of an external cluster. Fix its cause first: disarming CORRUPT lets members with different data
+    /// serve clients again. For a hosted instance, cetcd disarms alarms automatically.
+    changes DisarmEtcdAlarm in "etcd" {
+        access: Destroy on Instance("InstanceId"),
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
+        request: DisarmEtcdAlarmRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// The alarm to disarm.
+            "Alarm" alarm: AlarmType => example("NOSPACE");
+        }
+        response: DisarmEtcdAlarmResponse {}
+        example_request: r#"{"InstanceId":"etcd-abcd1234","Alarm":"NOSPACE"}"#,
+        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}

@@ -1,0 +1,192 @@
+//! `cetcd attach` and `cetcd disarm`, and how other commands mark an external cluster.
+
+use std::{
+    path::PathBuf,
+    time::{Duration, Instant},
+};
+
+use anyhow::{Context, Result, ensure};
+use cetcd_api::{
+    actions::{AttachEtcdClusterRequest, DisarmEtcdAlarmRequest, ModifyEtcdAttachmentRequest},
+    structures::Etcd,
+    values::AlarmType,
+};
+use cetcd_core::external::{LABEL, VPC_ID};
+
+use super::{
+    address::program,
+    change::{Wait, change},
+    client::Client,
+    context::variable,
+    output::{Format, inform, say},
+    password,
+};
+
+/// Attaches a cluster that runs elsewhere.
+#[derive(Debug, clap::Args)]
+pub struct Attach {
+    /// Name of the new instance. With --update, the name or ID of an attached one
+    #[arg(value_parser = super::arguments::trimmed)]
+    name: String,
+    /// Client URLs of the cluster, separated by commas. One for each member is best [default: ETCDCTL_ENDPOINTS]
+    #[arg(long, value_name = "URL")]
+    endpoints: Vec<String>,
+    /// PEM file with the CA of the members' certificates [default: ETCDCTL_CACERT]
+    #[arg(long = "cacert", value_name = "FILE")]
+    ca_cert: Option<PathBuf>,
+    /// PEM file with the client certificate [default: ETCDCTL_CERT]
+    #[arg(long, value_name = "FILE")]
+    cert: Option<PathBuf>,
+    /// PEM file with the key of the client certificate [default: ETCDCTL_KEY]
+    #[arg(long, value_name = "FILE")]
+    key: Option<PathBuf>,
+    /// An etcd user with the role root [default: ETCDCTL_USER]
+    #[arg(long, value_name = "NAME")]
+    user: Option<String>,
+    /// Read the user's password from standard input [default: ETCDCTL_PASSWORD]
+    #[arg(long)]
+    password_stdin: bool,
+    /// Description of the instance
+    #[arg(long, conflicts_with = "update")]
+    description: Option<String>,
+    /// Replace all credentials of an attached cluster, and its endpoints if any are given
+    #[arg(long)]
+    update: bool,
+    /// Accept a different cluster ID, such as after the cluster was rebuilt
+    #[arg(long, requires = "update")]
+    accept_new_cluster: bool,
+}
+
+/// Disarms an alarm.
+#[derive(Debug, clap::Args)]
+pub struct Disarm {
+    /// Name or ID of the instance
+    id: String,
+    /// The alarm to disarm
+    #[arg(value_enum, ignore_case = true)]
+    alarm: Alarm,
+    #[command(flatten)]
+    wait: Wait,
+}
+
+#[derive(Debug, Clone, Copy, clap::ValueEnum)]
+enum Alarm {
+    /// A member has exhausted its backend quota
+    #[value(name = "NOSPACE")]
+    NoSpace,
+    /// Members hold different data
+    #[value(name = "CORRUPT")]
+    Corrupt,
+}
+
+/// How long the command waits for the first health check, so that the next command finds the members.
+const FIRST_CHECK_WITHIN: Duration = Duration::from_secs(30);
+const POLL_EVERY: Duration = Duration::from_millis(150);
+
+/// Whether the instance is an external cluster.
+pub fn is_external(instance: &Etcd) -> bool {
+    instance.vpc_id == VPC_ID
+}
+
+/// Adds the mark of an external cluster to a cell or a line about the instance.
+pub fn marked(instance: &Etcd, text: &str) -> String {
+    if is_external(instance) { format!("{text} ({LABEL})") } else { text.to_owned() }
+}
+
+/// Attaches the cluster, or replaces its credentials.
+pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
+    let ca_cert = pem(attach.ca_cert.as_ref(), "ETCDCTL_CACERT")?;
+    let (cert, key) = (pem(attach.cert.as_ref(), "ETCDCTL_CERT")?, pem(attach.key.as_ref(), "ETCDCTL_KEY")?);
+    let given =
+        if attach.endpoints.is_empty() { variable("ETCDCTL_ENDPOINTS") } else { Some(attach.endpoints.join(",")) };
+    let endpoints = urls(&given.unwrap_or_default(), ca_cert.is_some() || cert.is_some());
+    let (user, password) = login(attach)?.unzip();
+    if attach.update {
+        client.call(&ModifyEtcdAttachmentRequest {
+            instance_id: attach.name.clone(),
+            endpoints: Some(endpoints).filter(|all| !all.is_empty()),
+            ca_cert,
+            cert,
+            key,
+            user,
+            password,
+            accept_new_cluster: Some(attach.accept_new_cluster),
+        })?;
+        inform!("Checked and replaced the credentials of {}.", attach.name);
+        return Ok(());
+    }
+    ensure!(!endpoints.is_empty(), "the cluster's client URLs are missing. Pass --endpoints, or set ETCDCTL_ENDPOINTS");
+    super::confirm::name_reuse(client, &attach.name, None)?;
+    let (name, description) = (attach.name.clone(), attach.description.clone());
+    let reply =
+        client.call(&AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password })?;
+    let id = &reply.instance_id;
+    // The instance exists, so a failed lookup must not make a script attach the cluster again.
+    let began = Instant::now();
+    while client.instance(id).is_ok_and(|one| one.status == "creating") && began.elapsed() < FIRST_CHECK_WITHIN {
+        std::thread::park_timeout(POLL_EVERY);
+    }
+    if format == Format::Table {
+        say!("{id}")?;
+    }
+    inform!(
+        "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n\
+         Next: {} status {id}",
+        program()
+    );
+    Ok(())
+}
+
+/// Disarms the alarm and waits.
+pub fn disarm(client: &Client, disarm: &Disarm) -> Result<()> {
+    let alarm = match disarm.alarm {
+        Alarm::NoSpace => AlarmType::NoSpace,
+        Alarm::Corrupt => AlarmType::Corrupt,
+    };
+    change(client, &disarm.id, &DisarmEtcdAlarmRequest { instance_id: disarm.id.clone(), alarm }, &disarm.wait)
+}
+
+fn pem(flag: Option<&PathBuf>, name: &str) -> Result<Option<String>> {
+    if let Some(path) = flag {
+        return Ok(Some(cetcd_text::read_pem(path)?));
+    }
+    let read = |path: String| cetcd_text::read_pem(path.as_ref()).with_context(|| format!("cannot use {name}"));
+    variable(name).map(read).transpose()
+}
+
+/// As in etcdctl, an endpoint without a scheme uses TLS if certificates were given.
+fn urls(list: &str, is_tls: bool) -> Vec<String> {
+    let scheme = if is_tls { "https" } else { "http" };
+    cetcd_text::list(list)
+        .map(|url| if url.contains("://") { url.to_owned() } else { format!("{scheme}://{url}") })
+        .collect()
+}
+
+/// As in etcdctl, the user may be given as `NAME:PASSWORD` if there is no other password.
+fn login(attach: &Attach) -> Result<Option<(String, String)>> {
+    let given = |name| anyhow::Ok(password::from_variable(name)?.filter(|value| !value.is_empty()));
+    let Some(user) = attach.user.clone().or(given("ETCDCTL_USER")?) else {
+        ensure!(!attach.password_stdin, "--password-stdin needs --user or ETCDCTL_USER");
+        return Ok(None);
+    };
+    let password =
+        if attach.password_stdin { Some(password::existing_from_stdin()?) } else { given("ETCDCTL_PASSWORD")? };
+    if let Some(password) = password {
+        return Ok(Some((user, password)));
+    }
+    let (user, password) = user
+        .split_once(':')
+        .context("the user's password is missing. Pass it with --password-stdin, or set ETCDCTL_PASSWORD")?;
+    Ok(Some((user.to_owned(), password.to_owned())))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn endpoint_without_a_scheme_follows_the_certificates() {
+        assert_eq!(urls("a:2379, http://b:2379,", false), ["http://a:2379", "http://b:2379"]);
+        assert_eq!(urls("[fd00::1]:2379", true), ["https://[fd00::1]:2379"]);
+    }
+}

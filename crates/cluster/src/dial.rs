@@ -1,0 +1,79 @@
+//! Opens TCP connections. Every connection to an external cluster is opened here, so that it passes the gate.
+
+use std::{io, time::Duration};
+
+use etcd_client::BalancedChannelBuilder;
+use hyper_util::rt::TokioIo;
+use tokio::{
+    net::TcpStream,
+    sync::mpsc::{self, Sender},
+};
+use tonic::transport::{Channel, Endpoint, Error, Uri, channel::Change};
+
+use crate::{
+    Target,
+    client::{TCP_KEEPALIVE, UNREADABLE_CREDENTIALS, tls_options},
+};
+
+/// How long one of a name's addresses may take to accept a connection before the next one is tried as well.
+const NEXT_ADDRESS_AFTER: Duration = Duration::from_millis(250);
+
+/// Connects to the target. For an external cluster, it uses exactly the addresses that the gate has checked.
+pub(crate) async fn dial(target: &Target) -> io::Result<TcpStream> {
+    let stream = match &target.external {
+        Some(access) => {
+            let addresses = access.resolve(target.address()).await;
+            let addresses = addresses.map_err(|error| io::Error::other(error.evidence()))?;
+            let attempts = (0..).zip(addresses).map(|(place, address)| {
+                Box::pin(async move {
+                    if place > 0 {
+                        tokio::time::sleep(NEXT_ADDRESS_AFTER * place).await;
+                    }
+                    TcpStream::connect(address).await
+                })
+            });
+            futures::future::select_ok(attempts).await?.0
+        }
+        None => TcpStream::connect(target.address().to_string()).await?,
+    };
+    stream.set_nodelay(true)?;
+    Ok(stream)
+}
+
+/// Returns the gRPC endpoint of a target, with its TLS settings.
+pub(crate) fn endpoint(target: &Target, connect_timeout: Duration) -> Result<Endpoint, String> {
+    let endpoint = Endpoint::from_shared(target.url.to_string())
+        .map_err(|error| error.to_string())?
+        .connect_timeout(connect_timeout)
+        .tcp_keepalive(Some(TCP_KEEPALIVE));
+    match tls_options(target, &target.address().host())? {
+        Some(tls) => endpoint.tls_config(tls).map_err(|_| UNREADABLE_CREDENTIALS.to_owned()),
+        None => Ok(endpoint),
+    }
+}
+
+/// Returns a channel that connects when it is first used, and again after it was disconnected.
+pub(crate) fn channel(endpoint: &Endpoint, target: &Target) -> Channel {
+    if target.external.is_none() {
+        return endpoint.connect_lazy();
+    }
+    let target = target.clone();
+    endpoint.connect_with_connector_lazy(tower::service_fn(move |_| {
+        let target = target.clone();
+        async move { dial(&target).await.map(TokioIo::new) }
+    }))
+}
+
+/// Makes `etcd-client` use this channel instead of opening its own connections.
+pub(crate) struct Prepared(pub Channel);
+
+impl BalancedChannelBuilder for Prepared {
+    type Error = Error;
+
+    fn balanced_channel(self, buffer: usize) -> Result<(etcd_client::Channel, Sender<Change<Uri, Endpoint>>), Error> {
+        let (sender, mut changes) = mpsc::channel(buffer);
+        // The client announces its endpoint here, and fails if nobody receives it.
+        tokio::spawn(async move { while changes.recv().await.is_some() {} });
+        Ok((etcd_client::Channel::Tonic(self.0), sender))
+    }
+}

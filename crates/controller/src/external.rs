@@ -1,0 +1,219 @@
+//! The reconciler of an external cluster. See `docs/design/external-clusters.md`.
+//!
+//! It follows the same loop and the same planner as that of a hosted cluster. It is a separate type so that it has no
+//! `ClusterAdmin` and no runtime: [`ExternalWorld`] offers neither.
+
+pub(crate) mod backups;
+mod job;
+mod record;
+mod survey;
+mod world;
+
+use std::sync::Arc;
+
+use cetcd_cluster::external::ExternalCluster;
+use cetcd_core::{
+    Instance, InstanceId, Status,
+    action::Action,
+    certificates::Issued,
+    external::{Attachment, health},
+    observed::Observed,
+    operation::Operation,
+    plan::{Decision, Inputs, Step, decide},
+    reason::Fact,
+    starts::FailedStarts,
+    status::Defragmenting,
+};
+use cetcd_store::{records::Record, view::View};
+
+pub use self::world::ExternalSupport;
+use self::{job::Job, survey::Surveyor, world::ExternalWorld};
+use crate::{
+    Error, Metrics, Reconciled, Result, World, failure::Failure, reading::Reading, snapshot_hold::SnapshotHold,
+    status_overlay::StatusOverlay, unrecorded::UnrecordedEvents,
+};
+
+/// Observes one external cluster, and carries out its owner's requests.
+pub(crate) struct ExternalReconciler {
+    world: ExternalWorld,
+    metrics: Metrics,
+    id: InstanceId,
+    reading: Reading,
+    overlay: StatusOverlay,
+    surveyor: Surveyor,
+    events: UnrecordedEvents,
+    failure: Failure,
+    hold: SnapshotHold,
+    job: Option<Job>,
+}
+
+/// The result of observing: the status to record, and the planner's input.
+struct Seen {
+    status: Status,
+    observed: Observed,
+    /// `None` while the cluster is being detached, which must work without its credentials.
+    cluster: Option<ExternalCluster>,
+}
+
+impl ExternalReconciler {
+    pub fn new(world: Arc<World>, metrics: Metrics, id: InstanceId, view: Arc<View>) -> Self {
+        Self {
+            reading: Reading::new(Arc::clone(&world.store), id.clone()).with_view(Arc::clone(&view)),
+            world: ExternalWorld::new(world),
+            metrics,
+            id,
+            overlay: StatusOverlay::in_view(view),
+            surveyor: Surveyor::default(),
+            events: UnrecordedEvents::default(),
+            failure: Failure::default(),
+            hold: SnapshotHold::default(),
+            job: None,
+        }
+    }
+
+    pub fn id(&self) -> &InstanceId {
+        &self.id
+    }
+
+    /// Observes, plans, records, and performs at most one action.
+    pub async fn reconcile(&mut self) -> Result<Reconciled> {
+        let Some((instance, stored)) = self.reading.instance().await? else { return Ok(Reconciled::Gone) };
+        let Some(attachment) = instance.value.spec.hosting.external() else { return Ok(Reconciled::Gone) };
+        let stored = stored.unwrap_or_else(|| Record { value: Status::default(), revision: 0 });
+        let began = self.world.now();
+        let Seen { mut status, observed, cluster } = self.observe(&instance, attachment, &stored.value).await?;
+        let decision = decide(&self.inputs(&instance.value, &status, &observed, &FailedStarts::default()));
+        self.note_decision(&instance.value, &mut status, &decision);
+        let status = self.record(&instance, &stored, status, &decision).await?;
+        let now = self.world.now();
+        self.metrics.saw(&self.id, status.value.phase, &Issued::default(), now.duration_since(began).as_secs_f64());
+
+        if decision.awaits_snapshot() {
+            self.hold.request(self.world.slots(), &self.id, now);
+        }
+        match &decision.step {
+            Step::Act(action) => self.act(&instance, &status, cluster.as_ref(), action).await,
+            Step::Wait { .. } => Ok(Reconciled::Waiting),
+            Step::Converged => {
+                self.hold.release();
+                self.failure.clear();
+                Ok(Reconciled::Converged)
+            }
+        }
+    }
+
+    fn inputs<'a>(
+        &'a self,
+        instance: &'a Instance,
+        status: &'a Status,
+        observed: &'a Observed,
+        failed_starts: &'a FailedStarts,
+    ) -> Inputs<'a> {
+        let (policies, now) = (self.world.policies(), self.world.now());
+        Inputs { instance, status, observed, policies, failed_starts, may_refresh: false, now }
+    }
+
+    async fn observe(&mut self, instance: &Record<Instance>, attachment: &Attachment, stored: &Status) -> Result<Seen> {
+        let mut status = Status { cluster_id: Some(attachment.cluster_id), ..stored.clone() };
+        if instance.value.spec.requests.deleting {
+            self.job = None;
+            self.hold.release();
+            return Ok(Seen { status, observed: Observed::default(), cluster: None });
+        }
+        // Before the survey, so that the survey shows the effect of a finished job.
+        let job = self.job.as_mut().map(Job::poll);
+        let clusters = self.world.clusters();
+        let cluster = clusters.targets.external(&instance.value).await?;
+        let previous = stored.external.clone().unwrap_or_default();
+        self.surveyor.expire(instance.revision, self.world.now());
+        let survey = self.surveyor.survey(clusters.reader.as_ref(), &cluster, attachment, &previous).await;
+        let now = self.world.now();
+
+        let external = survey.status(attachment, &previous);
+        let mut observed = survey.observed(&external);
+        observed.jobs.extend(job);
+        self.hold.expire(now);
+        observed.snapshot_running = self.job.is_none() && self.hold.is_blocked(self.world.slots(), &self.id);
+        // After the first convergence, an instance has no policy only because its owner deleted it.
+        observed.backup_policy = stored.observed_generation > 0 || self.world.has_backup_policy(&self.id).await?;
+        self.events.saw(&observed, now);
+
+        status.external = Some(external);
+        status.defragmenting = status.defragmenting.filter(|running| running.continues(&observed, now));
+        let no_starts = FailedStarts::default();
+        status.conditions =
+            health::conditions(&self.inputs(&instance.value, &status, &observed, &no_starts), attachment, &survey);
+        Ok(Seen { status, observed, cluster: Some(cluster) })
+    }
+
+    /// Adds the intent or the result of the decision to the status, which is recorded before anything is done.
+    fn note_decision(&self, instance: &Instance, status: &mut Status, decision: &Decision) {
+        match &decision.step {
+            Step::Converged => (status.observed_generation, status.operation) = (instance.generation, None),
+            Step::Act(Action::Defragment { ordinal }) => {
+                status.defragmenting = Some(Defragmenting { ordinal: *ordinal, since: self.world.now() });
+            }
+            Step::Act(Action::FailOperation { reason }) => {
+                let operation = Operation::under_way(instance, status);
+                status.operation = operation.map(|operation| operation.failed(status, reason.clone()));
+            }
+            Step::Act(Action::FinishJob { .. }) => {
+                status.defragmenting = None;
+                if let Some(progress) = self.job.as_ref().and_then(|job| job.progress(instance, status)) {
+                    status.operation = Some(progress);
+                }
+            }
+            Step::Act(_) | Step::Wait { .. } => {}
+        }
+    }
+
+    async fn act(
+        &mut self,
+        instance: &Record<Instance>,
+        status: &Record<Status>,
+        cluster: Option<&ExternalCluster>,
+        action: &Action,
+    ) -> Result<Reconciled> {
+        let now = self.world.now();
+        let outcome = match (action, cluster) {
+            // The status that was just recorded has the result of these two.
+            (Action::FailOperation { .. }, _) => Ok(()),
+            (Action::FinishJob { .. }, _) => {
+                self.finish_job(&instance.value, &status.value);
+                Ok(())
+            }
+            (Action::CreateBackupPolicy, _) => self.world.create_backup_policy(&instance.value).await,
+            (Action::Forget, _) => self.world.forget(instance, status).await,
+            (_, None) => Err(Error::NotGranted { action: action.name() }),
+            // The job of a cancelled request is still running.
+            _ if self.job.is_some() => return Ok(Reconciled::Waiting),
+            (_, Some(cluster)) => {
+                let started = Job::start(&self.world, &mut self.hold, &instance.value, &status.value, cluster, action);
+                started.await.map(|job| self.job = Some(job))
+            }
+        };
+        self.failure.note(outcome.as_ref().copied());
+        match outcome {
+            Ok(()) if *action == Action::Forget => Ok(Reconciled::Gone),
+            Ok(()) => Ok(Reconciled::Acted),
+            Err(error) if error.is_race() => Ok(Reconciled::Acted),
+            Err(error) => {
+                self.metrics.acted(action.name(), false, self.world.now().duration_since(now).as_secs_f64());
+                tracing::warn!(instance = %self.id, action = action.name(), %error, "failed; retrying");
+                Ok(Reconciled::Failed)
+            }
+        }
+    }
+
+    fn finish_job(&mut self, instance: &Instance, status: &Status) {
+        let Some(job) = self.job.take() else { return };
+        let (now, action) = (self.world.now(), job.action.name());
+        self.metrics.acted(action, job.error().is_none(), now.duration_since(job.started_at).as_secs_f64());
+        if let Some(error) = job.error() {
+            tracing::warn!(instance = %self.id, action, %error, "a requested operation failed");
+        } else {
+            tracing::info!(instance = %self.id, action, "finished a requested operation");
+            self.events.did(&job.action, &Fact::Requested.into(), instance, status, now);
+        }
+    }
+}

@@ -1,0 +1,54 @@
+//! What differs for the backups of an external cluster: the member to read from, and the version for a restore test.
+
+use cetcd_cluster::Clusters;
+use cetcd_core::{
+    Instance, Status,
+    backup::{Outline, Snapshot},
+    external::reader_of,
+};
+use futures::future::join_all;
+
+use super::ExternalSupport;
+use crate::backups::Source;
+
+/// Chooses a follower that serves now, or else the leader.
+pub(crate) async fn source(clusters: &Clusters, instance: &Instance, status: &Status) -> Option<Source> {
+    let cluster_id = instance.spec.hosting.external()?.cluster_id;
+    let cluster = clusters.targets.external(instance).await;
+    let cluster =
+        cluster.inspect_err(|error| tracing::warn!(instance = %instance.id, %error, "cannot take a snapshot"));
+    let targets = cluster.ok()?.targets(&status.external.as_ref()?.serving);
+    let probes = join_all(targets.iter().map(|target| clusters.reader.probe(target))).await;
+    let serving = targets.into_iter().zip(probes).filter_map(|(target, probed)| Some((target, probed.ok()?)));
+    let voters = serving.filter(|(_, member)| member.cluster_id == cluster_id && !member.learner);
+    let (target, member) = voters.min_by_key(|(_, member)| member.leader)?;
+    Some(Source {
+        target,
+        login: None,
+        cluster_id,
+        version: member.version.parse().unwrap_or_else(|_| status.version(&instance.spec).clone()),
+        database_bytes: member.database_bytes,
+        outline: Outline::of(&instance.spec),
+    })
+}
+
+/// Returns the snapshot with the version that its restore test runs. An external cluster may run a version that this
+/// service does not have. An installed version is preferred to one that needs a download.
+pub(crate) fn for_restore_test(
+    support: &ExternalSupport,
+    instance: Option<&Instance>,
+    snapshot: &Snapshot,
+) -> Snapshot {
+    let mut snapshot = snapshot.clone();
+    let attachment = instance.and_then(|instance| instance.spec.hosting.external());
+    if let (Some(attachment), Some(contents)) = (attachment, &mut snapshot.contents) {
+        let choices = match attachment.restore_tests {
+            Some(_) => vec![support.images.clone()],
+            None => vec![support.installer.installed(), support.installer.available()],
+        };
+        if let Some(version) = choices.iter().find_map(|offered| reader_of(&contents.version, offered)) {
+            contents.version = version.clone();
+        }
+    }
+    snapshot
+}

@@ -1,0 +1,97 @@
+//! One step of a requested operation, running in the background.
+
+use cetcd_cluster::{external::ExternalCluster, grant::Grant};
+use cetcd_core::{
+    Instance, Status,
+    action::Action,
+    job::{self, JobState},
+    operation::{Operation, OperationProgress},
+    reason::Reason,
+};
+use futures::{FutureExt, future::RemoteHandle};
+use jiff::Timestamp;
+
+use super::world::ExternalWorld;
+use crate::{Error, Result, observe::required, snapshot_hold::SnapshotHold};
+
+pub(super) struct Job {
+    pub action: Action,
+    pub started_at: Timestamp,
+    /// The generation of the request that it works for.
+    generation: u64,
+    running: RemoteHandle<Result<()>>,
+    result: Option<Result<()>>,
+}
+
+impl Job {
+    /// Starts `action`. Fails unless the owner's open request grants it.
+    pub async fn start(
+        world: &ExternalWorld,
+        hold: &mut SnapshotHold,
+        instance: &Instance,
+        status: &Status,
+        cluster: &ExternalCluster,
+        action: &Action,
+    ) -> Result<Self> {
+        let (id, started_at) = (&instance.id, world.now());
+        let external = required(status.external.as_ref(), "the member list")?;
+        // Under a CORRUPT alarm no member serves, but each one can still disarm it.
+        let own_urls =
+            external.members.iter().filter(|member| !member.learner).filter_map(|member| member.url.as_ref());
+        let endpoints = instance.spec.hosting.external().into_iter().flat_map(|attachment| &attachment.endpoints);
+        let through = if external.serving.is_empty() {
+            cluster.targets(own_urls.chain(endpoints))
+        } else {
+            cluster.targets(&external.serving)
+        };
+        let work = match (world.grant(instance, status), action) {
+            (Some(Grant::Defragment(handle)), Action::Defragment { ordinal }) => {
+                let member = external.members.iter().find(|member| member.ordinal == *ordinal);
+                let target = member.and_then(|member| cluster.target(member.url.as_deref()?));
+                let target = required(target, "the member's URL")?;
+                let snapshots_wait = hold.take(world.slots(), id, started_at);
+                let busy = || Error::Conflict { what: "the set of running snapshots".to_owned() };
+                let snapshots_wait = snapshots_wait.ok_or_else(busy)?;
+                async move {
+                    let _snapshots_wait = snapshots_wait;
+                    handle.defragment(&target).await
+                }
+                .boxed()
+            }
+            (Some(Grant::Compact(handle)), Action::Compact) => async move { handle.compact(&through).await }.boxed(),
+            (Some(Grant::Disarm(handle)), Action::DisarmSpace | Action::DisarmCorrupt) => {
+                async move { handle.disarm(&through).await }.boxed()
+            }
+            _ => return Err(Error::NotGranted { action: action.name() }),
+        };
+        let running = world.spawn(id, async move { Ok(work.await?) }).await?;
+        Ok(Self { action: action.clone(), started_at, generation: instance.generation, running, result: None })
+    }
+
+    /// Collects the result if there is one, and describes the job for the planner.
+    pub fn poll(&mut self) -> job::Job {
+        if self.result.is_none() {
+            self.result = (&mut self.running).now_or_never();
+        }
+        let state = match self.result {
+            None => JobState::Running,
+            Some(Ok(())) => JobState::Succeeded,
+            Some(Err(_)) => JobState::Failed,
+        };
+        job::Job { action: self.action.clone(), started_at: self.started_at, state }
+    }
+
+    pub fn error(&self) -> Option<&Error> {
+        self.result.as_ref()?.as_ref().err()
+    }
+
+    /// The progress of the request after this finished job, or `None` if the request was cancelled. A failed step is not
+    /// retried: the owner decides whether to ask again.
+    pub fn progress(&self, instance: &Instance, status: &Status) -> Option<OperationProgress> {
+        let operation = Operation::under_way(instance, status).filter(|open| open.generation == self.generation)?;
+        match self.error() {
+            Some(error) => Some(operation.failed(status, Reason::words(&error.to_string()))),
+            None => operation.after(status, &self.action),
+        }
+    }
+}

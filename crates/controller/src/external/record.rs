@@ -1,0 +1,90 @@
+//! Writes the status, the events and the task of an external cluster in one transaction.
+
+use cetcd_core::{
+    Instance, Status, Task,
+    activity::Activity,
+    condition::{self, ConditionKind},
+    event,
+    observed::Observed,
+    plan::{Decision, Step},
+    progress,
+    reason::Reason,
+};
+use cetcd_store::{
+    Compare, Txn, events,
+    records::{self, Record},
+};
+use jiff::Timestamp;
+
+use super::ExternalReconciler;
+use crate::{Error, Result};
+
+impl ExternalReconciler {
+    /// Completes `next` and stores it if anything has changed. Returns it with its revision.
+    pub(super) async fn record(
+        &mut self,
+        instance: &Record<Instance>,
+        stored: &Record<Status>,
+        mut next: Status,
+        decision: &Decision,
+    ) -> Result<Record<Status>> {
+        let (id, now) = (&instance.value.id, self.world.now());
+        let task = self.reading.open_tasks().await?.into_iter().find(|task| task.value.kind.changes_instance());
+        let failure = self.failure.reason().filter(|_| decision.step != Step::Converged);
+        let failure = failure.map(Reason::words).unwrap_or_default();
+        condition::set(&mut next.conditions, ConditionKind::Reconciled, failure.is_empty(), failure.clone(), now);
+        let changing = task.as_ref().filter(|_| decision.step != Step::Converged).map(|task| task.value.kind);
+        next.phase = progress::phase(&instance.value, Some(&next), changing, now);
+        next.activity = Activity::of(decision, stored.value.activity.as_ref(), now);
+
+        let mut txn = Txn::new()
+            .when(Compare::mod_revision(records::instance_key(id), instance.revision))
+            .when(Compare::mod_revision(records::status_key(id), stored.revision));
+        if !instance.value.spec.requests.deleting {
+            let mut emitted = self.events.waiting().to_vec();
+            emitted.extend(event::of_change(&stored.value, &next, &Observed::default(), now));
+            emitted.extend(event::report_conditions(&mut next, now));
+            for mut event in emitted {
+                (event.number, event.task) = (next.next_event, task.as_ref().map(|task| task.value.id.clone()));
+                next.next_event += 1;
+                txn = txn.then(events::put(id, &event));
+            }
+        }
+        let task = task.and_then(|mut task| update(&mut task.value, &next, failure, now).then_some(task));
+        if let Some(Record { value: task, revision }) = &task {
+            txn = txn.when(Compare::mod_revision(records::task_key(task), *revision)).then(records::put_task(task));
+        }
+        let mut revision = stored.revision;
+        if next != stored.value || task.is_some() {
+            match self.world.write(txn.then(records::put_status(id, &next))).await {
+                Ok(outcome) if outcome.succeeded => revision = outcome.revision,
+                Ok(_) => return Err(Error::Conflict { what: id.to_string() }),
+                Err(error) => {
+                    self.overlay.unrecorded(id, next);
+                    self.overlay.observed(id, revision);
+                    return Err(error.into());
+                }
+            }
+        }
+        if let Some(task) = task.filter(|task| !task.value.is_open()) {
+            self.world.count_ended(&task.value);
+        }
+        self.events.recorded();
+        self.overlay.recorded(id, &next);
+        self.overlay.observed(id, revision);
+        Ok(Record { value: next, revision })
+    }
+}
+
+/// Returns whether the task has changed.
+fn update(task: &mut Task, status: &Status, failure: Reason, now: Timestamp) -> bool {
+    let progress = status.operation.as_ref().filter(|progress| progress.generation == task.generation);
+    if let Some(reason) = progress.and_then(|progress| progress.failure.clone()) {
+        task.fail(reason, now);
+        true
+    } else if status.observed_generation >= task.generation {
+        task.advance(task.steps.len(), now)
+    } else {
+        task.report(failure, now)
+    }
+}

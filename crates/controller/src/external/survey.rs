@@ -1,0 +1,205 @@
+//! Reads the state of an external cluster.
+
+use std::collections::BTreeSet;
+
+use cetcd_cluster::{
+    AlarmKind, ClientUrl, ClusterMember, ClusterReader, Error, MemberStatus, Target,
+    external::{ExternalCluster, gauge},
+};
+use cetcd_core::{
+    clock::is_over,
+    external::{
+        Attachment, ExternalStatus,
+        survey::{Alarms, Contact, Details, ListedMember, Reply, Survey},
+    },
+};
+use futures::future::join_all;
+use jiff::{SignedDuration, Timestamp};
+
+/// How often details are read, and advertised URLs that did not respond are tried again.
+const DETAILS_EVERY: SignedDuration = SignedDuration::from_secs(60);
+
+/// Limits for what a cluster reports, because it ends up in the status.
+const MOST_MEMBERS: usize = 16;
+const MOST_URLS_PER_MEMBER: usize = 4;
+const LONGEST_NAME: usize = 128;
+
+/// Remembers what is not read at every observation.
+#[derive(Default)]
+pub(super) struct Surveyor {
+    /// The revision of the instance's record that the rest belongs to.
+    revision: u64,
+    expired_at: Option<Timestamp>,
+    are_details_current: bool,
+    details: Details,
+    /// Advertised URLs that were tried since `expired_at`.
+    tried: BTreeSet<String>,
+}
+
+impl Surveyor {
+    /// Makes the next survey read everything if the details are old or the instance has changed.
+    pub fn expire(&mut self, revision: u64, now: Timestamp) {
+        if revision != self.revision {
+            *self = Self { revision, ..Self::default() };
+        }
+        if self.expired_at.is_none_or(|at| is_over(at, DETAILS_EVERY, now)) {
+            (self.expired_at, self.are_details_current) = (Some(now), false);
+            self.tried.clear();
+        }
+    }
+
+    pub async fn survey(
+        &mut self,
+        reader: &dyn ClusterReader,
+        cluster: &ExternalCluster,
+        attachment: &Attachment,
+        previous: &ExternalStatus,
+    ) -> Survey {
+        let known = previous.members.iter().filter_map(|member| member.url.as_ref());
+        let urls = attachment.endpoints.iter().chain(known.filter(|url| !attachment.endpoints.contains(url)));
+        let first = join_all(cluster.targets(urls).into_iter().map(|target| check(reader, attachment, target))).await;
+        // A member with a quorum has the newest member list.
+        let responding = first.iter().filter(|checked| checked.contact.member_id().is_some());
+        let best = responding.min_by_key(|checked| checked.contact.serving().is_none_or(|serving| serving.learner));
+        let mut survey =
+            Survey { contacts: first.iter().map(|checked| checked.contact.clone()).collect(), ..Survey::default() };
+        if let Some(best) = best {
+            let (listed, alarms) = futures::join!(reader.known_members(&best.target), alarms(reader, best));
+            survey.listed = listed.ok().map(|members| self::listed(attachment, members));
+            survey.alarms = alarms;
+
+            let untried = survey.untried(attachment, previous);
+            let untried = cluster.targets(untried.iter().filter(|url| !self.tried.contains(*url)));
+            let more = join_all(untried.into_iter().map(|target| check(reader, attachment, target))).await;
+            let failed = more.iter().filter(|checked| checked.contact.member_id().is_none());
+            self.tried.extend(failed.map(|checked| checked.contact.url.clone()));
+            survey.contacts.extend(more.into_iter().map(|checked| checked.contact));
+
+            if !self.are_details_current {
+                self.read_details(reader, cluster, &survey).await;
+            }
+        }
+        Survey { details: self.details.clone(), ..survey }
+    }
+
+    /// A detail that cannot be read keeps its last value.
+    async fn read_details(&mut self, reader: &dyn ClusterReader, cluster: &ExternalCluster, survey: &Survey) {
+        let responding = survey.contacts.iter().filter(|contact| contact.member_id().is_some());
+        let targets = cluster.targets(responding.map(|contact| &contact.url));
+        let password = async { Some(reader.is_password(targets.get(..1)?, cluster.login()?).await) };
+        let (metrics, certificates, password) = futures::join!(
+            join_all(targets.iter().map(|target| reader.metrics(target))),
+            join_all(targets.iter().map(|target| reader.server_certificate(target))),
+            password,
+        );
+        let details = &mut self.details;
+        details.quota_bytes = metrics.iter().flatten().filter_map(|text| quota(text)).min().or(details.quota_bytes);
+        details.certificates.retain(|(url, _)| survey.at(url).is_some());
+        for (target, validity) in targets.iter().zip(certificates) {
+            let (url, Ok(Some(validity))) = (target.url.to_string(), validity) else { continue };
+            details.certificates.retain(|(known, _)| *known != url);
+            details.certificates.push((url, validity));
+        }
+        details.certificates.sort_by(|a, b| a.0.cmp(&b.0));
+        match password {
+            Some(Ok(Some(false)) | Err(Error::Rejected { .. })) => details.is_password_wrong = true,
+            Some(Ok(_)) => details.is_password_wrong = false,
+            Some(Err(_)) | None => {}
+        }
+        self.are_details_current = true;
+    }
+}
+
+#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive number of bytes")]
+fn quota(metrics: &str) -> Option<u64> {
+    gauge(metrics, "etcd_server_quota_backend_bytes").filter(|bytes| *bytes >= 1.0).map(|bytes| bytes as u64)
+}
+
+struct Checked {
+    target: Target,
+    contact: Contact,
+    status: Option<MemberStatus>,
+}
+
+/// The status needs no quorum, so it identifies a member that fails the health check.
+async fn check(reader: &dyn ClusterReader, attachment: &Attachment, target: Target) -> Checked {
+    let (probed, status) = futures::join!(reader.probe(&target), reader.status(&target));
+    let status = status.ok();
+    let reply = match (probed, &status) {
+        (Ok(serving), _) if serving.cluster_id == attachment.cluster_id => Reply::Serving(serving),
+        (Ok(serving), _) => Reply::OtherCluster(serving.cluster_id),
+        (Err(_), Some(status)) if status.cluster_id != attachment.cluster_id => Reply::OtherCluster(status.cluster_id),
+        (Err(Error::Rejected { .. }), _) => Reply::Rejected,
+        (Err(error), Some(status)) => Reply::NotServing { member_id: status.member_id, error: error.evidence() },
+        (Err(error), None) => Reply::Unreachable(error.evidence()),
+    };
+    Checked { contact: Contact { url: target.url.to_string(), reply }, target, status }
+}
+
+/// Listing alarms adds an entry to the cluster's Raft log. From etcd 3.4 on, the status shows whether there are any.
+async fn alarms(reader: &dyn ClusterReader, member: &Checked) -> Option<Alarms> {
+    let status = member.status.as_ref()?;
+    let is_serving = member.contact.serving().is_some();
+    let has_alarms = status.errors.iter().any(|error| error.contains("alarm"));
+    let reports_alarms = !status.version.starts_with("3.3.");
+    if reports_alarms && !has_alarms {
+        return is_serving.then(Alarms::default);
+    }
+    // Without a leader, the request would only time out.
+    status.leader_id?;
+    let raised = reader.alarms(std::slice::from_ref(&member.target)).await.ok()?;
+    let of_kind = |kind| raised.iter().filter(move |alarm| alarm.kind == kind);
+    Some(Alarms {
+        out_of_space: of_kind(AlarmKind::NoSpace).map(|alarm| alarm.member_id).collect(),
+        corrupt: of_kind(AlarmKind::Corrupt).next().is_some(),
+    })
+}
+
+fn listed(attachment: &Attachment, members: Vec<ClusterMember>) -> Vec<ListedMember> {
+    let is_loopback = |url: &ClientUrl| {
+        url.address.socket().map_or_else(|| url.address.host() == "localhost", |socket| socket.ip().is_loopback())
+    };
+    // A loopback URL of a remote cluster would lead to this host, where another etcd may ask for the password.
+    let is_local = attachment.endpoints.iter().filter_map(|url| url.parse().ok()).any(|url| is_loopback(&url));
+    let entry = |member: ClusterMember| {
+        let urls = member.client_urls.iter().filter_map(|url| url.parse().ok());
+        let urls = urls.filter(|url| is_local || !is_loopback(url)).take(MOST_URLS_PER_MEMBER);
+        ListedMember {
+            id: member.id,
+            name: member.name.chars().filter(|letter| !letter.is_control()).take(LONGEST_NAME).collect(),
+            learner: member.learner,
+            client_urls: urls.map(|url| url.to_string()).collect(),
+        }
+    };
+    members.into_iter().take(MOST_MEMBERS).map(entry).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn advertised_loopback_urls_count_only_for_a_local_cluster() {
+        let usable = |endpoint: &str| {
+            let attachment = Attachment {
+                endpoints: vec![endpoint.to_owned()],
+                cluster_id: 1,
+                auth_enabled: false,
+                user: None,
+                client_certificate: None,
+                ca: None,
+                restore_tests: None,
+            };
+            let urls = ["http://localhost:2379", "http://[::1]:2379", "unix://etcd:0", "http://Etcd-0:2379/"];
+            let client_urls = urls.map(str::to_owned).to_vec();
+            let member =
+                ClusterMember { id: 1, name: String::new(), peer_urls: Vec::new(), client_urls, learner: false };
+            listed(&attachment, vec![member]).remove(0).client_urls
+        };
+        assert_eq!(usable("http://10.0.0.1:2379"), ["http://etcd-0:2379"]);
+        assert_eq!(
+            usable("http://127.0.0.1:2379"),
+            ["http://localhost:2379", "http://[::1]:2379", "http://etcd-0:2379"]
+        );
+    }
+}

@@ -1,0 +1,101 @@
+//! The part of the [`World`] that the reconciler of an external cluster may use.
+
+use std::sync::Arc;
+
+use cetcd_cluster::{
+    Clusters,
+    external::Gate,
+    grant::{Grant, Grants},
+};
+use cetcd_core::{EtcdVersion, Instance, InstanceId, Status, Task, observed::Observed, policies::Policies};
+use cetcd_etcd::Installer;
+use cetcd_store::{
+    Txn, TxnOutcome,
+    records::{self, Record},
+};
+use futures::{FutureExt, future::RemoteHandle};
+use jiff::Timestamp;
+
+use crate::{
+    Result, World,
+    act::{self, Subject},
+    backups::Slots,
+    fence,
+};
+
+/// What the controller needs only for external clusters.
+pub struct ExternalSupport {
+    /// Decides which addresses may be connected to.
+    pub gate: Arc<dyn Gate>,
+    /// The versions for restore tests that run as processes.
+    pub installer: Arc<dyn Installer>,
+    /// The versions for restore tests that run in pods.
+    pub images: Vec<EtcdVersion>,
+}
+
+/// The field is private to this module, so other code cannot reach the world's `admin` or its runtimes.
+pub(super) struct ExternalWorld(Arc<World>);
+
+impl ExternalWorld {
+    pub fn new(world: Arc<World>) -> Self {
+        Self(world)
+    }
+
+    pub fn now(&self) -> Timestamp {
+        self.0.clock.now()
+    }
+
+    pub fn policies(&self) -> &Policies {
+        &self.0.policies
+    }
+
+    pub fn slots(&self) -> &Slots {
+        &self.0.slots
+    }
+
+    /// Read access.
+    pub fn clusters(&self) -> Clusters {
+        self.0.clusters()
+    }
+
+    /// The only way to change the cluster. Returns `None` unless its owner has an open request.
+    pub fn grant(&self, instance: &Instance, status: &Status) -> Option<Grant> {
+        Grants::new(Arc::clone(&self.0.admin)).for_request(instance, status)
+    }
+
+    /// Runs `work` in the background while this control plane leads. Dropping the handle aborts it.
+    pub async fn spawn(
+        &self,
+        id: &InstanceId,
+        work: impl Future<Output = Result<()>> + Send + 'static,
+    ) -> Result<RemoteHandle<Result<()>>> {
+        fence::confirm(&self.0).await?;
+        let leadership = Arc::clone(&self.0.leadership);
+        let (work, handle) = async move { fence::while_leading(leadership.as_ref(), work).await }.remote_handle();
+        self.0.spawner.spawn(id.clone(), work.boxed());
+        Ok(handle)
+    }
+
+    pub async fn write(&self, txn: Txn) -> cetcd_store::Result<TxnOutcome> {
+        self.0.store.txn(txn).await
+    }
+
+    pub fn count_ended(&self, task: &Task) {
+        self.0.task_metrics.ended(task);
+    }
+
+    pub async fn has_backup_policy(&self, id: &InstanceId) -> Result<bool> {
+        Ok(!self.0.store.range(&records::policies_prefix(id)).await?.entries.is_empty())
+    }
+
+    pub async fn create_backup_policy(&self, instance: &Instance) -> Result<()> {
+        act::create_backup_policy(&self.0, instance).await
+    }
+
+    /// Deletes the instance's records, its credentials and the leftovers of its restore tests.
+    pub async fn forget(&self, instance: &Record<Instance>, status: &Record<Status>) -> Result<()> {
+        let subject = Subject { instance, status, observed: &Observed::default(), certificates: None, issued: None };
+        fence::confirm(&self.0).await?;
+        fence::while_leading(self.0.leadership.as_ref(), act::forget(&self.0, &subject)).await
+    }
+}

@@ -1,0 +1,71 @@
+//! What to do about a failing condition of an external cluster, where cetcd repairs nothing.
+
+use crate::{
+    InstanceId,
+    condition::{ConditionKind, for_instance},
+};
+
+impl ConditionKind {
+    /// The advice in English and in Chinese, for a hosted or an external cluster.
+    pub fn advice_for(self, is_external: bool) -> [&'static str; 2] {
+        self.for_external().filter(|_| is_external).map_or_else(|| self.advice(), |(_, advice)| advice)
+    }
+
+    /// The command to begin with, for a hosted or an external cluster.
+    pub fn next_command_for(self, id: &InstanceId, is_external: bool) -> String {
+        let own = self.for_external().filter(|_| is_external);
+        own.map_or_else(|| self.next_command(id), |(command, _)| for_instance(command, id))
+    }
+
+    /// The command and the advice, if those for a hosted cluster do not apply.
+    fn for_external(self) -> Option<(&'static str, [&'static str; 2])> {
+        let advice = match self {
+            Self::MembersHealthy => [
+                "cetcd does not restart the members of an external cluster. Check the member on its own host, and the network between that host and the cetcd server.",
+                "cetcd 不会重启外部集群的成员。请在该成员所在的主机上排查，并检查该主机与 cetcd 服务器之间的网络。",
+            ],
+            Self::Quorum => [
+                "cetcd does not repair an external cluster. Bring back a majority of the members on their own hosts. If they are lost for good, run `cetcd snapshot restore ID --latest --new NAME` to restore the newest good snapshot into a hosted instance.",
+                "cetcd 不会修复外部集群。请在各自的主机上恢复过半成员。若它们已彻底丢失，可执行 `cetcd snapshot restore ID --latest --new NAME`，将最新的可用快照恢复到新的托管实例。",
+            ],
+            Self::MembersObserved => [
+                "cetcd cannot tell whether a member is healthy unless it can connect to that member. To check every member, run `cetcd attach ID --update` with one URL for each in `--endpoints`. Backups need only one reachable member.",
+                "只有能直接连接某个成员时，cetcd 才能判断它是否健康。如需检查所有成员，请执行 `cetcd attach ID --update`，并在 `--endpoints` 中为每个成员提供一个 URL。备份只需要一个可连接的成员。",
+            ],
+            Self::SpaceLeft => [
+                "Delete keys, or raise `--quota-backend-bytes` on the members. Then run `cetcd compact ID`, `cetcd defrag ID` and `cetcd disarm ID NOSPACE`, in that order.",
+                "请删除部分键，或调高各成员的 `--quota-backend-bytes`，然后依次执行 `cetcd compact ID`、`cetcd defrag ID` 和 `cetcd disarm ID NOSPACE`。",
+            ],
+            Self::QuotaLeft => [
+                "Writes are rejected once the quota is reached. Delete keys and run `cetcd compact ID` and `cetcd defrag ID`, or raise `--quota-backend-bytes` on the members.",
+                "配额用尽后将无法写入。请删除部分键并执行 `cetcd compact ID` 和 `cetcd defrag ID`，或调高各成员的 `--quota-backend-bytes`。",
+            ],
+            Self::Fragmentation => [
+                "cetcd defragments an external cluster only on request. Run `cetcd defrag ID` at a quiet time, because each member stops serving while it is defragmented.",
+                "cetcd 只在收到请求时才为外部集群整理碎片。成员在整理期间无法提供服务，请在业务低峰期执行 `cetcd defrag ID`。",
+            ],
+            Self::DataConsistent => [
+                "Find the members whose data differs with `etcdctl endpoint hashkv --cluster`, and replace them. Then run `cetcd disarm ID CORRUPT`.",
+                "请用 `etcdctl endpoint hashkv --cluster` 找出数据不一致的成员并替换它们，然后执行 `cetcd disarm ID CORRUPT`。",
+            ],
+            Self::CertificatesFresh => [
+                "cetcd does not renew the certificates of an external cluster. Renew them with the tool that issued them, such as `kubeadm certs renew`.",
+                "cetcd 不会为外部集群续期证书。请使用签发证书的工具续期，例如 `kubeadm certs renew`。",
+            ],
+            Self::ClientCertificatesValid => [
+                "Health checks and backups stop when the certificate expires. Renew it, then run `cetcd attach ID --update` with the new files.",
+                "证书过期后，健康检查和备份将会停止。请续期证书，然后使用新文件执行 `cetcd attach ID --update`。",
+            ],
+            Self::VersionSupported => [
+                "cetcd does not upgrade an external cluster. Upgrade it with the tool that runs it.",
+                "cetcd 不会升级外部集群。请使用部署该集群的工具进行升级。",
+            ],
+            Self::MetricsRead => [
+                "cetcd reads `/metrics` on the member's client port. Check that the member is up and serves HTTP on that port.",
+                "cetcd 从成员的客户端端口读取 `/metrics`。请确认该成员正在运行，并且在该端口上提供 HTTP 服务。",
+            ],
+            _ => return None,
+        };
+        Some((if self == Self::Fragmentation { "cetcd defrag ID" } else { "cetcd status ID" }, advice))
+    }
+}

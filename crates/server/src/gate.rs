@@ -1,0 +1,108 @@
+//! Applies `external.allowed_networks` to every connection to an external cluster.
+
+use std::{
+    net::{SocketAddr, UdpSocket},
+    sync::{Arc, OnceLock},
+};
+
+use async_trait::async_trait;
+use cetcd_cluster::{Address, Error, Result, external::Gate};
+use cetcd_core::external::network::{Allowed, Forbidden, listeners_for};
+use cetcd_service::accounts::ROOT_ACCOUNT;
+use cetcd_store::{Store, records};
+use ipnet::IpNet;
+
+/// How many of a name's addresses are considered.
+const MOST_ADDRESSES: usize = 16;
+
+/// The gate of a running service.
+pub struct NetworkGate {
+    allowed: Option<Vec<IpNet>>,
+    /// Has the reserved addresses of members, endpoints and Prometheus instances.
+    store: Arc<dyn Store>,
+    agent: Option<SocketAddr>,
+    api: OnceLock<SocketAddr>,
+}
+
+impl NetworkGate {
+    /// `allowed` is the setting `external.allowed_networks`, and `agent` the address of `runtime.agent`.
+    pub fn new(allowed: Option<Vec<IpNet>>, store: Arc<dyn Store>, agent: Option<SocketAddr>) -> Self {
+        Self { allowed, store, agent, api: OnceLock::new() }
+    }
+
+    /// Forbids the address that the API listens on. Only the first call has an effect.
+    pub fn protect_api(&self, address: SocketAddr) {
+        self.api.get_or_init(|| address);
+    }
+
+    async fn is_own_listener(&self, address: SocketAddr) -> cetcd_store::Result<bool> {
+        // Only an address of this host can be bound. Binding sends nothing.
+        let is_local = UdpSocket::bind((address.ip().to_canonical(), 0)).is_ok();
+        for listener in listeners_for(address, is_local) {
+            let is_fixed = self.api.get() == Some(&listener) || self.agent == Some(listener);
+            if is_fixed || self.store.get(&records::address_key(&listener)).await?.is_some() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+}
+
+#[async_trait]
+impl Gate for NetworkGate {
+    async fn resolve(&self, account: &str, address: &Address) -> Result<Vec<SocketAddr>> {
+        let allowed = Allowed::new(self.allowed.as_deref(), account == ROOT_ACCOUNT);
+        let forbidden = |why| Error::Forbidden { address: address.clone(), why };
+        let failed = |reason| Error::NotServing { address: address.clone(), reason };
+        // Such an account must not learn which names exist either.
+        if allowed.is_empty() {
+            return Err(forbidden(Forbidden::NotAllowed));
+        }
+        let resolved = tokio::net::lookup_host((address.host(), address.port())).await;
+        let (mut usable, mut why) = (Vec::new(), Forbidden::NotAllowed);
+        for candidate in resolved.map_err(|error| failed(error.to_string()))?.take(MOST_ADDRESSES) {
+            if let Err(refusal) = allowed.check(candidate.ip()) {
+                why = refusal;
+                continue;
+            }
+            let is_own = self.is_own_listener(candidate).await;
+            if is_own.map_err(|_| failed("the metadata store is unavailable".to_owned()))? {
+                return Err(forbidden(Forbidden::OwnListener));
+            }
+            usable.push(candidate);
+        }
+        if usable.is_empty() { Err(forbidden(why)) } else { Ok(usable) }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use cetcd_store::{Txn, memory::MemoryStore};
+
+    use super::*;
+
+    /// Resolving an IP address opens no connection.
+    async fn refusal(gate: &NetworkGate, account: &str, address: &str) -> Option<Forbidden> {
+        match gate.resolve(account, &address.parse::<SocketAddr>().unwrap().into()).await {
+            Ok(_) => None,
+            Err(Error::Forbidden { why, .. }) => Some(why),
+            Err(error) => panic!("{error}"),
+        }
+    }
+
+    #[tokio::test]
+    async fn own_listeners_are_forbidden_even_for_the_root_account() {
+        let store = Arc::new(MemoryStore::default());
+        let member = "127.77.1.1:2379".parse().unwrap();
+        store.txn(Txn::new().put(records::address_key(&member), "etcd-abcd1234")).await.unwrap();
+        let gate = NetworkGate::new(None, store, Some("192.0.2.7:2382".parse().unwrap()));
+        gate.protect_api("0.0.0.0:8379".parse().unwrap());
+        for own in ["127.77.1.1:2379", "[::ffff:127.77.1.1]:2379", "192.0.2.7:2382", "127.0.0.1:8379"] {
+            assert_eq!(refusal(&gate, ROOT_ACCOUNT, own).await, Some(Forbidden::OwnListener), "{own}");
+        }
+        assert_eq!(refusal(&gate, ROOT_ACCOUNT, "127.0.0.1:2379").await, None);
+        assert_eq!(refusal(&gate, "100000000002", "127.0.0.1:2379").await, Some(Forbidden::NotAllowed));
+    }
+}

@@ -1,0 +1,6 @@
+//! External clusters: attaching one, replacing its credentials, and the requests that apply to it.
+
+mod attach;
+mod check;
+pub(crate) mod members;
+pub(crate) mod scope;

@@ -1,0 +1,166 @@
+//! The handlers of the actions that exist only for external clusters.
+
+use cetcd_api::{
+    Code, Error,
+    actions::{
+        AttachEtcdCluster, AttachEtcdClusterRequest, AttachEtcdClusterResponse, DescribeEtcdAttachment,
+        DescribeEtcdAttachmentRequest, DescribeEtcdAttachmentResponse, DisarmEtcdAlarm, DisarmEtcdAlarmRequest,
+        DisarmEtcdAlarmResponse, ModifyEtcdAttachment, ModifyEtcdAttachmentRequest, ModifyEtcdAttachmentResponse,
+    },
+    values::AlarmType,
+};
+use cetcd_core::{
+    Instance, InstanceId,
+    external::{Attachment, VPC_ID},
+    instance::{DEFAULT_SIZE, Hosting, Spec},
+    operation::OperationKind,
+};
+use cetcd_store::{Compare, Op, Txn, external, records, retry};
+
+use super::{
+    check::{Checked, Given},
+    scope::only_for_external,
+};
+use crate::{
+    Context, Handler, Service,
+    changes::commit::ATTEMPTS,
+    handlers::{
+        instances::create::overtaken,
+        lookup::{being_deleted, time},
+    },
+};
+
+fn attachment_of<'a>(instance: &'a Instance, action: &str) -> Result<&'a Attachment, Error> {
+    instance.spec.hosting.external().ok_or_else(|| only_for_external(&instance.id, action))
+}
+
+impl Handler<AttachEtcdCluster> for Service {
+    /// There is no task: the cluster has been checked when the response is sent.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AttachEtcdClusterRequest,
+    ) -> Result<AttachEtcdClusterResponse, Error> {
+        let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password } = request;
+        self.require_quota(context).await?;
+        let given = Given { endpoints, ca_cert, cert, key, user, password };
+        let Checked { attachment, secrets, version } = self.check_attachment(context, given).await?;
+        let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(version) };
+        (spec.meta.name, spec.meta.description) = (name, description.unwrap_or_default());
+        // The size is only the default for an instance that is restored from this one's snapshots.
+        (spec.cluster.vpc_id, spec.cluster.size) = (VPC_ID.to_owned(), DEFAULT_SIZE);
+
+        let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);
+        let attached = retry(attempts, || async {
+            let (quota_key, revision) = self.require_quota(context).await?;
+            let instance = Instance {
+                id: InstanceId::draw(self.entropy.as_ref()),
+                account: context.account.as_ref().to_owned(),
+                region: context.region.as_ref().to_owned(),
+                created_at: context.now,
+                generation: 1,
+                spec: spec.clone(),
+            };
+            let txn = Txn::new()
+                .when(Compare::mod_revision(&quota_key, revision))
+                .when(Compare::absent(records::instance_key(&instance.id)))
+                .then(records::put_instance(&instance))
+                .then(external::put(&self.sealer, &instance.id, &secrets))
+                .then(Op::put(&quota_key, instance.id.as_str().to_owned()));
+            Ok::<_, Error>(self.commit(txn).await?.then_some(instance.id))
+        });
+        Ok(AttachEtcdClusterResponse { instance_id: attached.await?.ok_or_else(overtaken)?.into() })
+    }
+}
+
+impl Handler<ModifyEtcdAttachment> for Service {
+    /// Stored credentials are never reused here, because they could be sent to an endpoint that the caller controls. An open
+    /// task does not block the request, since that task may be waiting for the new credentials.
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ModifyEtcdAttachmentRequest,
+    ) -> Result<ModifyEtcdAttachmentResponse, Error> {
+        let ModifyEtcdAttachmentRequest { instance_id, endpoints, ca_cert, cert, key, user, password, .. } = request;
+        let known = self.visible(context, &instance_id)?;
+        let current = attachment_of(&known, "ModifyEtcdAttachment")?;
+        let endpoints = endpoints.filter(|all| !all.is_empty()).unwrap_or_else(|| current.endpoints.clone());
+        let given = Given { endpoints, ca_cert, cert, key, user, password };
+        let Checked { attachment, secrets, version } = self.check_attachment(context, given).await?;
+        self.retry(&instance_id, || async {
+            let _alone = self.queues.enter(&instance_id).await;
+            let stored = self.stored(context, &instance_id).await?;
+            let mut instance = stored.value.clone();
+            if instance.spec.requests.deleting {
+                return Err(being_deleted(&instance.id));
+            }
+            let current = attachment_of(&stored.value, "ModifyEtcdAttachment")?;
+            if current.cluster_id != attachment.cluster_id {
+                if request.accept_new_cluster != Some(true) {
+                    return Err(another_cluster(current, &attachment));
+                }
+                // An operation that was requested for the old cluster must not run on the new one.
+                self.require_view(stored.revision).await?;
+                self.require_unchanging(&instance)?;
+            }
+            // Objects of earlier restore tests are removed from this namespace when the cluster is detached.
+            let restore_tests = current.restore_tests.clone();
+            instance.spec.hosting = Hosting::External(Box::new(Attachment { restore_tests, ..attachment.clone() }));
+            instance.spec.cluster.version = version.clone();
+            let txn = Txn::new()
+                .when(Compare::mod_revision(records::instance_key(&instance.id), stored.revision))
+                .then(records::put_instance(&instance))
+                .then(external::put(&self.sealer, &instance.id, &secrets));
+            Ok(self.commit(txn).await?.then_some(ModifyEtcdAttachmentResponse {}))
+        })
+        .await
+    }
+}
+
+impl Handler<DescribeEtcdAttachment> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdAttachmentRequest,
+    ) -> Result<DescribeEtcdAttachmentResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let attachment = attachment_of(&instance, "DescribeEtcdAttachment")?;
+        Ok(DescribeEtcdAttachmentResponse {
+            endpoints: attachment.endpoints.clone(),
+            cluster_id: format!("{:x}", attachment.cluster_id),
+            user: attachment.user.clone(),
+            cert_expires_at: attachment.client_certificate.map(|validity| time(validity.until)),
+            ca_expires_at: attachment.ca.map(|validity| time(validity.until)),
+        })
+    }
+}
+
+impl Handler<DisarmEtcdAlarm> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DisarmEtcdAlarmRequest,
+    ) -> Result<DisarmEtcdAlarmResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        attachment_of(&instance, "DisarmEtcdAlarm")?;
+        let kind = match request.alarm {
+            AlarmType::NoSpace => OperationKind::DisarmNoSpace,
+            AlarmType::Corrupt => OperationKind::DisarmCorrupt,
+        };
+        self.operate(context, &request.instance_id, kind, None).await?;
+        Ok(DisarmEtcdAlarmResponse {})
+    }
+}
+
+fn another_cluster(current: &Attachment, found: &Attachment) -> Error {
+    let (current, found) = (current.cluster_id, found.cluster_id);
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The endpoints belong to the cluster {found:x}, but the instance is attached to {current:x}. If the cluster was rebuilt, set `AcceptNewCluster`."
+        ),
+        format!(
+            "这些地址属于集群 {found:x}，而该实例接入的是集群 {current:x}。若集群已重建，请设置 `AcceptNewCluster`。"
+        ),
+    )
+}

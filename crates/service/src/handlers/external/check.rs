@@ -1,0 +1,333 @@
+//! Validates the endpoints and credentials of a request, and tries them on the cluster.
+
+use std::{sync::Arc, time::Duration};
+
+use cetcd_api::{Code, Error};
+use cetcd_cluster::{
+    ClientUrl, Error as ClusterError, Scheme, Target,
+    external::{Credentials, ExternalCluster},
+};
+use cetcd_core::{
+    EtcdVersion, InstanceId,
+    certificates::Validity,
+    external::{self, Attachment},
+    member::KeyPair,
+    network::Vpc,
+    observed::Serving,
+};
+use cetcd_pki::tls::{Part, Presents, anonymous_client};
+use cetcd_store::external::ExternalSecrets;
+use futures::future::join_all;
+use jiff::Timestamp;
+
+use crate::{Context, Service, handlers::lookup::time};
+
+/// The limit for the whole check. It is below the timeouts of the API's clients.
+const CHECK_WITHIN: Duration = Duration::from_secs(15);
+
+/// The parameters that AttachEtcdCluster and ModifyEtcdAttachment share.
+pub(super) struct Given {
+    pub endpoints: Vec<String>,
+    pub ca_cert: Option<String>,
+    pub cert: Option<String>,
+    pub key: Option<String>,
+    pub user: Option<String>,
+    pub password: Option<String>,
+}
+
+/// Endpoints and credentials that work.
+pub(super) struct Checked {
+    pub attachment: Attachment,
+    pub secrets: ExternalSecrets,
+    pub version: EtcdVersion,
+}
+
+fn invalid(english: impl Into<String>, chinese: impl Into<String>) -> Error {
+    Error::new(Code::InvalidParameterValue, english.into(), chinese.into())
+}
+
+/// Returns the distinct URLs.
+fn endpoints(given: &[String]) -> Result<Vec<ClientUrl>, Error> {
+    let mut urls: Vec<ClientUrl> = Vec::new();
+    for (index, text) in given.iter().enumerate() {
+        let url = text.trim().parse().map_err(|reason| {
+            invalid(
+                format!("`Endpoints.{index}` is not valid: {reason}."),
+                format!(
+                    "`Endpoints.{index}` 无效：应为 http://主机:端口 或 https://主机:端口，且不能包含用户名或路径。"
+                ),
+            )
+        })?;
+        if !urls.contains(&url) {
+            urls.push(url);
+        }
+    }
+    if urls.iter().any(|url| url.scheme != urls[0].scheme) {
+        return Err(invalid(
+            "`Endpoints` must be all http or all https.",
+            "`Endpoints` 必须全部使用 http 或全部使用 https。",
+        ));
+    }
+    Ok(urls)
+}
+
+/// Returns both values or neither.
+fn pair(names: [&str; 2], values: [Option<String>; 2]) -> Result<Option<(String, String)>, Error> {
+    let [first, second] = names;
+    match values.map(|value| value.filter(|value| !value.is_empty())) {
+        [Some(one), Some(other)] => Ok(Some((one, other))),
+        [None, None] => Ok(None),
+        _ => Err(invalid(
+            format!("`{first}` and `{second}` must be given together."),
+            format!("`{first}` 和 `{second}` 必须同时提供。"),
+        )),
+    }
+}
+
+fn secrets(given: Given, is_tls: bool) -> Result<ExternalSecrets, Error> {
+    let ca = given.ca_cert.filter(|ca| !ca.is_empty());
+    let client = pair(["Cert", "Key"], [given.cert, given.key])?.map(|(cert, key)| KeyPair { cert, key });
+    let login = pair(["User", "Password"], [given.user, given.password])?;
+    if is_tls && ca.is_none() {
+        return Err(invalid(
+            "`CaCert` is required for https endpoints. cetcd does not use the system's CAs.",
+            "https 地址需要提供 `CaCert`。cetcd 不使用系统自带的 CA。",
+        ));
+    }
+    if !is_tls && (ca.is_some() || client.is_some()) {
+        return Err(invalid(
+            "Certificates were given, but `Endpoints` use plain http. Use https, or leave out the certificates.",
+            "请求提供了证书，但 `Endpoints` 使用的是明文 http。请改用 https，或不要提供证书。",
+        ));
+    }
+    Ok(ExternalSecrets { ca, client, login })
+}
+
+/// The validity of the certificate in `pem` that expires first.
+fn validity(name: &str, pem: &str) -> Result<Validity, Error> {
+    let found = cetcd_pki::first_to_expire(pem.as_bytes()).ok_or_else(|| {
+        invalid(format!("`{name}` contains no PEM certificate."), format!("`{name}` 中没有 PEM 格式的证书。"))
+    })?;
+    Ok(Validity { from: found.not_before, until: found.not_after })
+}
+
+/// Checks the TLS material. Returns the validity of the CA and of the client certificate.
+fn certificates(secrets: &ExternalSecrets, now: Timestamp) -> Result<[Option<Validity>; 2], Error> {
+    let Some(ca) = &secrets.ca else { return Ok([None, None]) };
+    let of_ca = validity("CaCert", ca)?;
+    let of_client = secrets.client.as_ref().map(|client| validity("Cert", &client.cert)).transpose()?;
+    if let Some(until) = of_client.filter(|client| client.until < now).map(|client| time(client.until)) {
+        return Err(invalid(format!("`Cert` expired at {until}."), format!("`Cert` 已于 {until} 过期。")));
+    }
+    let authorities = ca.as_bytes();
+    let config = match &secrets.client {
+        Some(KeyPair { cert, key }) => {
+            Presents { authorities, certificate: cert.as_bytes(), key: key.as_bytes() }.client()
+        }
+        None => anonymous_client(authorities),
+    };
+    config.map_err(|unusable| match unusable.part {
+        Part::Authorities => {
+            invalid(format!("`CaCert` cannot be used: {unusable}."), format!("无法使用 `CaCert`：{unusable}。"))
+        }
+        Part::Certificate => invalid(
+            format!("`Cert` cannot be used with `Key`: {unusable}."),
+            format!("`Cert` 无法与 `Key` 一起使用：{unusable}。"),
+        ),
+        Part::Key => invalid("`Key` is not an unencrypted PEM private key.", "`Key` 不是未加密的 PEM 私钥。"),
+    })?;
+    Ok([Some(of_ca), of_client])
+}
+
+impl Service {
+    /// Returns the attachment if the parameters are valid, the cluster serves, and the credentials allow a snapshot.
+    pub(super) async fn check_attachment(&self, context: &Context, given: Given) -> Result<Checked, Error> {
+        let urls = endpoints(&given.endpoints)?;
+        let secrets = secrets(given, urls.iter().any(|url| url.scheme == Scheme::Https))?;
+        let [ca, client_certificate] = certificates(&secrets, context.now)?;
+        let endpoints: Vec<String> = urls.iter().map(ToString::to_string).collect();
+
+        // A temporary ID keeps these connections and their tokens apart from those of any instance.
+        let trial = Trial { service: self, id: InstanceId::draw(self.entropy.as_ref()) };
+        let ExternalSecrets { ca: ca_pem, client, login } = secrets.clone();
+        let (gate, credentials) = (Arc::clone(&self.clusters.gate), Credentials::new(ca_pem, client, login));
+        let cluster = ExternalCluster::new(trial.id.clone(), &context.account, gate, credentials);
+        let tried = self.within(CHECK_WITHIN, Box::pin(trial.run(context, &cluster, &endpoints))).await;
+        let (cluster_id, version, auth_enabled) = tried.ok_or_else(too_slow)??;
+
+        // Restore tests run where `cetcd create` would put an instance.
+        let vpc = self.networks.0.iter().find_map(|vpc| self.networks.vpc(&context.region, &vpc.id));
+        let restore_tests = vpc.and_then(Vpc::on_kubernetes);
+        let user = secrets.login.as_ref().map(|(user, _)| user.clone());
+        let attachment =
+            Attachment { endpoints, cluster_id, auth_enabled, user, client_certificate, ca, restore_tests };
+        Ok(Checked { attachment, secrets, version })
+    }
+}
+
+/// Closes its connections and forgets the password when it is dropped.
+struct Trial<'a> {
+    service: &'a Service,
+    id: InstanceId,
+}
+
+impl Drop for Trial<'_> {
+    fn drop(&mut self) {
+        self.service.clusters.reader.forget(&self.id);
+    }
+}
+
+impl Trial<'_> {
+    /// Returns the cluster's ID, its version, and whether authentication is on.
+    async fn run(
+        &self,
+        context: &Context,
+        cluster: &ExternalCluster,
+        endpoints: &[String],
+    ) -> Result<(u64, EtcdVersion, bool), Error> {
+        let (clusters, targets) = (&self.service.clusters, cluster.targets(endpoints));
+        let resolved = join_all(targets.iter().map(|target| clusters.gate.resolve(&context.account, target.address())));
+        if let Some(error) = resolved.await.into_iter().filter_map(Result::err).find_map(|error| forbidden(&error)) {
+            return Err(error);
+        }
+        let probes = join_all(targets.iter().map(|target| self.probe(target))).await;
+        let serving: Vec<_> =
+            targets.iter().zip(&probes).filter_map(|(at, probed)| Some((at, probed.as_ref().ok()?))).collect();
+        // A cluster may be attached while a member is down.
+        let Some((target, member)) = serving.iter().find(|(_, member)| !member.learner) else {
+            return Err(not_serving(&targets, &probes));
+        };
+        if let Some((other, _)) = serving.iter().find(|(_, other)| other.cluster_id != member.cluster_id) {
+            let (one, other) = (&target.url, &other.url);
+            return Err(invalid(
+                format!("{one} and {other} belong to different clusters. Attach each cluster separately."),
+                format!("{one} 和 {other} 属于不同的集群。请分别接入每个集群。"),
+            ));
+        }
+        let version = member.version.parse().ok().filter(external::is_supported);
+        let version = version.ok_or_else(|| unsupported(&member.version))?;
+
+        let through = std::slice::from_ref(*target);
+        let members = clusters.reader.known_members(target).await.map_err(|error| refused(&error))?;
+        if members.iter().any(|member| self.is_hosted_here(&member.name)) {
+            return Err(hosted_here());
+        }
+        let auth_enabled = match cluster.login() {
+            Some(login) => match clusters.reader.is_password(through, login).await {
+                Ok(Some(false)) => return Err(rejected("authentication failed, invalid user ID or password")),
+                checked => checked.map(|is_right| is_right.is_some()),
+            },
+            None => clusters.reader.auth_enabled(through).await,
+        };
+        let auth_enabled = auth_enabled.map_err(|error| refused(&error))?;
+        // Only the first part is read. Dropping the stream ends the snapshot.
+        clusters.reader.snapshot(target, None).await.map_err(|error| refused(&error))?;
+        Ok((member.cluster_id, version, auth_enabled))
+    }
+
+    /// gRPC reports a failed TLS handshake only as a closed connection, so a plain request is used to find the cause.
+    async fn probe(&self, target: &Target) -> Result<Serving, ClusterError> {
+        let reader = &self.service.clusters.reader;
+        match reader.probe(target).await {
+            Err(ClusterError::NotServing { .. }) => {
+                let plain = reader.metrics(target).await;
+                let again = reader.probe(target).await;
+                again.map_err(|error| plain.err().filter(|_| error.is_retryable()).unwrap_or(error))
+            }
+            probed => probed,
+        }
+    }
+
+    /// The gate knows the addresses of hosted members, but not the other ways to them, such as a pod's own address.
+    fn is_hosted_here(&self, member_name: &str) -> bool {
+        let id = member_name.rsplit_once("-etcd-").and_then(|(id, _)| InstanceId::parse(id));
+        id.is_some_and(|id| self.service.view.instance(&id).is_some())
+    }
+}
+
+fn forbidden(error: &ClusterError) -> Option<Error> {
+    use cetcd_core::external::network::Forbidden;
+    let ClusterError::Forbidden { address, why } = error else { return None };
+    let (english, chinese) = match why {
+        Forbidden::NotAllowed => (
+            " Ask the server's operator to add its network.",
+            "该地址不在服务器的 `external.allowed_networks` 范围内。请联系服务运维人员添加其所在网段。",
+        ),
+        Forbidden::Special => ("", "链路本地地址、组播地址、未指定地址和云元数据地址一律不允许。"),
+        Forbidden::OwnListener => ("", "该地址属于此 cetcd 服务自身。"),
+    };
+    Some(Error::new(
+        Code::OperationDenied,
+        format!("cetcd may not connect to {address}: {why}.{english}"),
+        format!("cetcd 不允许连接 {address}：{chinese}"),
+    ))
+}
+
+fn not_serving(targets: &[Target], probes: &[Result<Serving, ClusterError>]) -> Error {
+    if let Some(error @ ClusterError::Rejected { .. }) =
+        probes.iter().filter_map(|probed| probed.as_ref().err()).find(|error| !error.is_retryable())
+    {
+        return refused(error);
+    }
+    let cause = |(target, probed): (&Target, &Result<Serving, ClusterError>)| {
+        let cause = probed.as_ref().map_or_else(ClusterError::evidence, |_| "the member is a learner".to_owned());
+        format!("{}: {cause}", target.url)
+    };
+    let causes = targets.iter().zip(probes).map(cause).collect::<Vec<_>>().join("; ");
+    Error::new(
+        Code::FailedOperation,
+        format!(
+            "No endpoint passed a health check ({causes}). Check that the cetcd server can reach them, that the scheme and the certificates are right, and that the cluster has quorum."
+        ),
+        format!(
+            "没有地址通过健康检查（{causes}）。请确认 cetcd 服务器可以访问这些地址、协议和证书正确，并且集群满足法定人数。"
+        ),
+    )
+}
+
+fn refused(error: &ClusterError) -> Error {
+    if let ClusterError::Rejected { reason, .. } = error {
+        return rejected(reason);
+    }
+    Error::new(
+        Code::FailedOperation,
+        format!("The cluster could not be checked: {error}."),
+        format!("无法完成对集群的检查：{error}。"),
+    )
+}
+
+fn rejected(reason: &str) -> Error {
+    Error::new(
+        Code::FailedOperation,
+        format!(
+            "etcd rejected the credentials ({reason}). Snapshots need the password or the certificate of an etcd user with the role root."
+        ),
+        format!("etcd 拒绝了凭证（{reason}）。创建快照需要具有 root 角色的 etcd 用户的密码或证书。"),
+    )
+}
+
+fn unsupported(version: &str) -> Error {
+    let version: String = version.chars().take(40).collect();
+    Error::new(
+        Code::FailedOperation,
+        format!("The cluster runs etcd {version:?}. Only etcd 3.3 to 3.7 can be attached."),
+        format!("该集群运行的是 etcd {version:?}。只能接入 etcd 3.3 至 3.7。"),
+    )
+}
+
+fn hosted_here() -> Error {
+    Error::new(
+        Code::OperationDenied,
+        "The endpoints lead to an instance that this cetcd service hosts, which cannot be attached.",
+        "这些地址指向由此 cetcd 服务托管的实例，无法接入。",
+    )
+}
+
+fn too_slow() -> Error {
+    let seconds = CHECK_WITHIN.as_secs();
+    Error::new(
+        Code::FailedOperation,
+        format!("The cluster could not be checked within {seconds} s. Check the network and DNS on the cetcd server."),
+        format!("未能在 {seconds} 秒内完成对集群的检查。请检查 cetcd 服务器的网络和 DNS。"),
+    )
+}
