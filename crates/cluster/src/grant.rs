@@ -1,6 +1,6 @@
 //! Handles that can make one kind of change to an external cluster, and only after its owner has requested it.
 
-use std::sync::Arc;
+use std::{slice, sync::Arc};
 
 use cetcd_core::{
     Instance, Status,
@@ -24,13 +24,38 @@ pub enum Grant {
 }
 
 /// Can only defragment.
-pub struct Defragmenter(Arc<dyn ClusterAdmin>);
+pub struct Defragmenter(Attached);
 
 /// Can only compact.
-pub struct Compactor(Arc<dyn ClusterAdmin>);
+pub struct Compactor(Attached);
 
 /// Can only disarm one kind of alarm.
-pub struct Disarmer(Arc<dyn ClusterAdmin>, AlarmKind);
+pub struct Disarmer(Attached, AlarmKind);
+
+/// The cluster that a grant is for.
+struct Attached {
+    admin: Arc<dyn ClusterAdmin>,
+    cluster_id: u64,
+}
+
+impl Attached {
+    /// Returns the first target that responds as this cluster, and its revision. Another cluster may have taken over an
+    /// address since the last health check.
+    async fn first_of<'a>(&self, targets: &'a [Target]) -> Result<(&'a Target, i64)> {
+        let mut failure = Error::NoMemberToAsk;
+        for target in targets {
+            failure = match self.admin.status(target).await {
+                Ok(status) if status.cluster_id == self.cluster_id => return Ok((target, status.revision)),
+                Ok(status) => Error::NotServing {
+                    address: target.address().clone(),
+                    reason: format!("it belongs to another cluster, with the ID {:x}", status.cluster_id),
+                },
+                Err(error) => error,
+            };
+        }
+        Err(failure)
+    }
+}
 
 impl Grants {
     /// Wraps `admin`. It cannot be taken out again.
@@ -40,12 +65,12 @@ impl Grants {
 
     /// Returns the handle for the instance's open request, or `None` if there is no such request.
     pub fn for_request(&self, instance: &Instance, status: &Status) -> Option<Grant> {
-        let admin = Arc::clone(&self.0);
+        let cluster = Attached { admin: Arc::clone(&self.0), cluster_id: instance.spec.hosting.external()?.cluster_id };
         match Operation::under_way(instance, status)?.kind {
-            OperationKind::DefragmentMembers => Some(Grant::Defragment(Defragmenter(admin))),
-            OperationKind::CompactHistory => Some(Grant::Compact(Compactor(admin))),
-            OperationKind::DisarmNoSpace => Some(Grant::Disarm(Disarmer(admin, AlarmKind::NoSpace))),
-            OperationKind::DisarmCorrupt => Some(Grant::Disarm(Disarmer(admin, AlarmKind::Corrupt))),
+            OperationKind::DefragmentMembers => Some(Grant::Defragment(Defragmenter(cluster))),
+            OperationKind::CompactHistory => Some(Grant::Compact(Compactor(cluster))),
+            OperationKind::DisarmNoSpace => Some(Grant::Disarm(Disarmer(cluster, AlarmKind::NoSpace))),
+            OperationKind::DisarmCorrupt => Some(Grant::Disarm(Disarmer(cluster, AlarmKind::Corrupt))),
             OperationKind::RestartMembers | OperationKind::MoveLeader => None,
         }
     }
@@ -54,23 +79,25 @@ impl Grants {
 impl Defragmenter {
     /// Defragments one member.
     pub async fn defragment(&self, member: &Target) -> Result<()> {
-        self.0.defragment(member).await
+        let (member, _) = self.0.first_of(slice::from_ref(member)).await?;
+        self.0.admin.defragment(member).await
     }
 }
 
 impl Compactor {
     /// Compacts to the current revision.
     pub async fn compact(&self, through: &[Target]) -> Result<()> {
-        let revision = self.0.status(through.first().ok_or(Error::NoMemberToAsk)?).await?.revision;
-        self.0.compact(through, revision).await
+        let (member, revision) = self.0.first_of(through).await?;
+        self.0.admin.compact(slice::from_ref(member), revision).await
     }
 }
 
 impl Disarmer {
     /// Disarms the alarm on every member that has raised it.
     pub async fn disarm(&self, through: &[Target]) -> Result<()> {
-        for alarm in self.0.alarms(through).await?.iter().filter(|alarm| alarm.kind == self.1) {
-            self.0.disarm(through, alarm).await?;
+        let through = slice::from_ref(self.0.first_of(through).await?.0);
+        for alarm in self.0.admin.alarms(through).await?.iter().filter(|alarm| alarm.kind == self.1) {
+            self.0.admin.disarm(through, alarm).await?;
         }
         Ok(())
     }

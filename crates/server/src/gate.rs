@@ -21,13 +21,33 @@ pub struct NetworkGate {
     /// Has the reserved addresses of members, endpoints and Prometheus instances.
     store: Arc<dyn Store>,
     agent: Option<SocketAddr>,
+    /// `HOST:PORT` of each endpoint of a shared metadata store. Its snapshots would contain every account's records.
+    store_endpoints: Vec<String>,
     api: OnceLock<SocketAddr>,
 }
 
 impl NetworkGate {
     /// `allowed` is the setting `external.allowed_networks`, and `agent` the address of `runtime.agent`.
     pub fn new(allowed: Option<Vec<IpNet>>, store: Arc<dyn Store>, agent: Option<SocketAddr>) -> Self {
-        Self { allowed, store, agent, api: OnceLock::new() }
+        Self { allowed, store, agent, store_endpoints: Vec::new(), api: OnceLock::new() }
+    }
+
+    /// Forbids the endpoints of the shared metadata store, each given as `HOST:PORT`.
+    #[must_use]
+    pub fn protecting_store(self, store_endpoints: Vec<String>) -> Self {
+        Self { store_endpoints, ..self }
+    }
+
+    async fn is_store_endpoint(&self, address: SocketAddr) -> bool {
+        let (port, ip) = (format!(":{}", address.port()), address.ip().to_canonical());
+        for endpoint in self.store_endpoints.iter().filter(|endpoint| endpoint.ends_with(&port)) {
+            // The name of a stopped pod does not resolve. That must not block every external cluster.
+            let resolved = tokio::net::lookup_host(endpoint.as_str()).await;
+            if resolved.into_iter().flatten().any(|own| own.ip().to_canonical() == ip) {
+                return true;
+            }
+        }
+        false
     }
 
     /// Forbids the address that the API listens on. Only the first call has an effect.
@@ -44,7 +64,7 @@ impl NetworkGate {
                 return Ok(true);
             }
         }
-        Ok(false)
+        Ok(self.is_store_endpoint(address).await)
     }
 }
 
@@ -99,6 +119,8 @@ mod tests {
         store.txn(Txn::new().put(records::address_key(&member), "etcd-abcd1234")).await.unwrap();
         let gate = NetworkGate::new(None, store, Some("192.0.2.7:2382".parse().unwrap()));
         gate.protect_api("0.0.0.0:8379".parse().unwrap());
+        let gate = gate.protecting_store(vec!["192.0.2.8:2379".to_owned()]);
+        assert_eq!(refusal(&gate, ROOT_ACCOUNT, "192.0.2.8:2379").await, Some(Forbidden::OwnListener));
         for own in ["127.77.1.1:2379", "[::ffff:127.77.1.1]:2379", "192.0.2.7:2382", "127.0.0.1:8379"] {
             assert_eq!(refusal(&gate, ROOT_ACCOUNT, own).await, Some(Forbidden::OwnListener), "{own}");
         }

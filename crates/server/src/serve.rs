@@ -290,8 +290,11 @@ async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Ba
         settings.prometheus.binary = Some(PathBuf::new());
     }
     let agent = settings.runtime.remote()?.map(|(address, _)| address);
+    let shared_store = crate::state::shared::remembered(&dir)?.map(|store| store.etcd()).transpose()?.flatten();
+    let gate = NetworkGate::new(settings.external.allowed_networks.clone(), Arc::clone(&store), agent)
+        .protecting_store(shared_store.map(|etcd| etcd.endpoints).unwrap_or_default());
     let base = Base {
-        gate: Arc::new(NetworkGate::new(settings.external.allowed_networks.clone(), Arc::clone(&store), agent)),
+        gate: Arc::new(gate),
         candidate,
         versions: Arc::new(versions(&settings)?),
         networks: Arc::new(settings.networks.clone()),

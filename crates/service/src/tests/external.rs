@@ -85,7 +85,7 @@ fn only_reviewed_changes_reach_an_instance_without_naming_it() {
 #[tokio::test]
 async fn parameters_that_would_change_the_cluster_are_refused() {
     let (bench, id) = attached().await;
-    let plain = json!({ "Name": "renamed", "Password": null, "EnableAuth": false, "SubnetIds": [] });
+    let plain = json!({ "Name": "renamed", "Password": null, "EnableAuth": false, "SubnetIds": null });
     for (name, value) in
         [("Password", json!("new")), ("EnableAuth", json!(true)), ("SubnetIds", json!(["subnet-abcd1234"]))]
     {

@@ -111,7 +111,7 @@ fn actions(given: &Given, (instance, mut status, observed): World) -> Vec<Action
 
 #[test]
 fn no_state_leads_to_a_change_without_a_request() {
-    let (given, mut states) = (eager(), 0);
+    let (given, mut count) = (eager(), 0);
     for world in every_world() {
         for bits in 0..32 {
             let (mut instance, mut status, mut observed) = world.clone();
@@ -135,10 +135,10 @@ fn no_state_leads_to_a_change_without_a_request() {
                 (false, true) => Step::Converged,
             };
             assert_eq!(given.plan(&instance, &status, &observed, at(3600)), expected, "{bits} {status:?}");
-            states += 1;
+            count += 1;
         }
     }
-    assert_eq!(states, (7 + 49 + 343) * 4 * 32);
+    assert_eq!(count, (7 + 49 + 343) * 4 * 32);
 }
 
 #[test]
