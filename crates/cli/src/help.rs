@@ -19,7 +19,7 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 8] = [
-    ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
+    ("Get started", &["serve", "login", "create", "attach", "credentials", "ctl", "console"]),
     ("Inspect", &["status", "list", "get", "members", "top", "alarm", "events", "logs", "tasks", "wait"]),
     ("Change", &["apply", "diff", "resize", "upgrade", "modify", "settings", "cancel", "protect", "delete"]),
     (
@@ -29,6 +29,7 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
             "move-leader",
             "defrag",
             "compact",
+            "disarm",
             "pause",
             "resume",
             "hibernate",

@@ -24,6 +24,7 @@ pub fn of_task(task: &EtcdTaskInfo) -> String {
         "compact_history" => "Compact history",
         "hibernate_instance" => "Hibernate",
         "wake_instance" => "Wake",
+        "disarm_alarm" => "Disarm alarm",
         // A newer service may have tasks that this release does not know.
         other => other,
     };

@@ -200,8 +200,10 @@ impl Task {
             instance.spec.cluster.operation.as_ref().filter(|operation| operation.generation == instance.generation);
         let operation = operation.filter(|_| kind.changes_instance()).map(|operation| operation.kind);
         let skips_backup = instance.spec.cluster.hibernate.is_some_and(|request| request.skip_backup);
-        let steps = match kind {
+        let steps: &[StepName] = match kind {
             _ if operation.is_some() => &[StepName::UpdateEtcd],
+            // Detaching stops no member and removes no data.
+            TaskKind::DeleteInstance if !instance.spec.hosting.is_hosted() => &[StepName::CleanEnv],
             TaskKind::HibernateInstance if skips_backup => &[StepName::StopEtcd],
             _ => kind.steps(),
         };

@@ -20,7 +20,7 @@ use cetcd_agent::Remote;
 use cetcd_alert::{AlertMetrics, Alertmanager, Https, Instances};
 use cetcd_cluster::{ClusterClient, Clusters};
 use cetcd_controller::{
-    CertificateCache, Metrics, PkiIssuer, Refreshes, TaskMetrics, TokioSpawner, World,
+    CertificateCache, ExternalSupport, Metrics, PkiIssuer, Refreshes, TaskMetrics, TokioSpawner, World,
     backups::{BackupMetrics, Backups, Slots, StorageProbe, StoredBackups},
     prometheus::PrometheusWorld,
 };
@@ -53,6 +53,7 @@ use crate::{
     audit_copy::AuditCopy,
     copies::Copies,
     disks,
+    gate::NetworkGate,
     hosts::Hosts,
     imports::ForImports,
     launcher::HostSoftware,
@@ -98,6 +99,7 @@ struct Base {
     versions: Arc<Versions>,
     /// The one that knows the passwords.
     admin: Arc<ClusterClient>,
+    gate: Arc<NetworkGate>,
     networks: Arc<Networks>,
 }
 
@@ -171,6 +173,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let listener = listen_with_fallback(listen)
         .with_context(|| format!("cannot listen on {listen}; choose another address with --listen"))?;
     let address = listener.local_addr()?;
+    base.gate.protect_api(address);
     let presented = Presented::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
     if let Some(presented) = &presented {
         let mut registry = registry.lock().unwrap_or_else(std::sync::PoisonError::into_inner);
@@ -313,7 +316,12 @@ async fn open(mut settings: Settings, dir: PathBuf, state: &State) -> Result<(Ba
         // It would be a process of whichever control plane led last, and stay behind there.
         settings.prometheus.binary = Some(PathBuf::new());
     }
+    let agent = settings.runtime.remote()?.map(|(address, _)| address);
+    let shared_store = crate::state::shared::remembered(&dir)?.map(|store| store.etcd()).transpose()?.flatten();
+    let gate = NetworkGate::new(settings.external.allowed_networks.clone(), Arc::clone(&store), agent)
+        .protecting_store(shared_store.map(|etcd| etcd.endpoints).unwrap_or_default());
     let base = Base {
+        gate: Arc::new(gate),
         candidate,
         versions: Arc::new(versions(&settings)?),
         networks: Arc::new(settings.networks.clone()),
@@ -369,6 +377,11 @@ async fn world(
         software,
         reader: Arc::clone(&base.admin) as _,
         admin: Arc::clone(&base.admin) as _,
+        external: Arc::new(ExternalSupport {
+            gate: Arc::clone(&base.gate) as _,
+            installer: Arc::clone(&base.versions) as _,
+            images: settings.kubernetes.images.keys().cloned().collect(),
+        }),
         issuer: Arc::new(issuer(settings)),
         certificates: CertificateCache::default(),
         clock: Arc::clone(&base.clock),
