@@ -86,7 +86,7 @@ pub fn common_name(certificate: &[u8]) -> Option<String> {
 /// Returns the first and the last second in which a DER certificate is valid.
 pub fn validity(certificate: &[u8]) -> Option<(Timestamp, Timestamp)> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).ok()?;
-    timestamp(certificate.validity().not_before).ok().zip(timestamp(certificate.validity().not_after).ok())
+    Some((timestamp(certificate.validity().not_before), timestamp(certificate.validity().not_after)))
 }
 
 /// Runs `read` on the first certificate in `pem`.
