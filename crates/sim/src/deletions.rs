@@ -131,7 +131,11 @@ impl Objects for ModelObjects {
     fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
         let state = self.0.state();
         let changes = state.host.kubernetes.as_ref()?.drift(layout, state.clock());
-        (!changes.is_empty()).then(|| Drift { objects: changes.join(", "), is_due: true })
+        (!changes.is_empty()).then(|| Drift {
+            objects: changes.join(", "),
+            is_due: true,
+            pods: cetcd_core::observed::PodDrift::default(),
+        })
     }
 
     fn observe(&self, layout: Layout<'_>) -> ObservedObjects {
