@@ -42,6 +42,7 @@ def test_the_quick_start_makes_clusters_that_outlive_the_chart(service, tmp_path
     typed(service, "README.md")
     secret = {name: base64.b64decode(text).decode() for name, text in instances.get("secret", "sessions-connection")["data"].items()}
     certificates = write_credentials({"CACert": secret["ca.crt"], "Cert": secret["tls.crt"], "Key": secret["tls.key"]}, tmp_path)
+    typed(service, "docs/guides/kubernetes-resources.md")
     typed(service, "docs/guides/kubernetes.md")
     status = instances.get("etcdinstance", "sessions")["status"]
     assert len(instances.of(status["instanceId"], "pods", "cetcd/serving=true")) == 5

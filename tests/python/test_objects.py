@@ -102,7 +102,6 @@ def test_a_resource_owns_its_instance_and_retains_it_unless_it_says_otherwise(ku
     api, instance = Sdk(server), applied(kube, "orders")["instanceId"]
     for action, params in (("ResizeEtcdInstance", {"Size": 3}), ("DeleteEtcdInstance", {})):
         assert "etcd/orders" in str(refused("OperationDenied", lambda: api.extension(action, {"InstanceId": instance, **params})))
-    assert "cannot shrink" in kube.patch("etcdinstance", "orders", {"spec": {"diskSizeGB": 1}}, code=1)
     kube("delete", "etcdinstance", "orders")
     assert described(api, instance)["Status"] == "creating"
     assert applied(kube, "orders", deletionPolicy="Delete")["instanceId"] == instance

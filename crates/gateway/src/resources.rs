@@ -3,20 +3,20 @@
 use std::{sync::Arc, time::Instant};
 
 use cetcd_api::{Code, Error, Input};
-use cetcd_core::Instance;
+use cetcd_core::{Instance, owner::Owner};
 use cetcd_service::{Dispatch, Service, audit::Caller};
 use serde_json::Value;
 
 use crate::Gateway;
 
 impl Gateway<Service> {
-    /// The instance that the resource `namespace/name` created, also if another replica accepted it.
-    pub async fn owned_by(&self, name: &str) -> Result<Option<Arc<Instance>>, Error> {
+    /// The instances that resources created, including those that another replica accepted.
+    pub async fn owned_instances(&self) -> Result<Vec<Arc<Instance>>, Error> {
         self.catch_up().await?;
-        Ok(self.service().owned_by(name))
+        Ok(self.service().owned_instances())
     }
 
-    /// Calls an action for that resource. Returns the content of `Response`, or null for a dry run that would succeed.
+    /// Calls an action for the resource `namespace/name`. Returns the content of `Response`, or null for a dry run that would succeed.
     pub async fn call_for(&self, name: &str, region: &str, action: &str, parameters: &Value) -> Result<Value, Error> {
         let action = cetcd_api::find(action).ok_or_else(Error::internal)?;
         let (context, started) = (self.service().as_resource(name, region, self.inner.clock.now()), Instant::now());
@@ -34,8 +34,8 @@ impl Gateway<Service> {
             .map_err(|_| Error::internal())
     }
 
-    /// See [`Service::release`].
-    pub async fn release(&self, instance: &Instance, released: bool) -> Result<(), Error> {
-        self.service().release(instance, released, self.inner.clock.now()).await
+    /// See [`Service::set_owner`].
+    pub async fn set_owner(&self, instance: &Instance, owner: Owner) -> Result<(), Error> {
+        self.service().set_owner(instance, owner, self.inner.clock.now()).await
     }
 }

@@ -24,7 +24,7 @@ use crate::{
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 pub struct Cluster {
-    client: Client,
+    pub client: Client,
     pub cache: Arc<Cache>,
 }
 

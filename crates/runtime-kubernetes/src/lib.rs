@@ -51,6 +51,10 @@ pub struct Options {
     pub networks: Networks,
     /// The namespaces that instances are in.
     pub namespaces: BTreeSet<String>,
+    /// More namespaces in which custom resources are served.
+    pub resource_namespaces: BTreeSet<String>,
+    /// The DNS domain of the cluster, such as `cluster.local`.
+    pub cluster_domain: String,
     /// The only namespace that may reach agents; any address where absent, for a control plane outside the cluster.
     pub control_namespace: Option<String>,
     /// The namespace that may read the metrics of members.

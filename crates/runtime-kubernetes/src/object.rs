@@ -13,14 +13,11 @@ use k8s_openapi::api::{
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ObjectMeta};
+use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use crate::{
-    failed,
-    resource::schema::{self, EtcdInstance},
-};
+use crate::failed;
 
 /// Label: the ID of the instance.
 pub const INSTANCE: &str = "cetcd/instance";
@@ -61,7 +58,6 @@ pub enum Kind {
     PersistentVolumeClaim,
     Pod,
     Node,
-    EtcdInstance,
 }
 
 impl Kind {
@@ -86,9 +82,6 @@ impl Kind {
             Self::PersistentVolumeClaim => ApiResource::erase::<PersistentVolumeClaim>(&()),
             Self::Pod => ApiResource::erase::<Pod>(&()),
             Self::Node => ApiResource::erase::<Node>(&()),
-            Self::EtcdInstance => {
-                ApiResource::from_gvk(&GroupVersionKind::gvk(schema::GROUP, schema::VERSION, schema::KIND))
-            }
         }
     }
 }
@@ -128,17 +121,7 @@ macro_rules! objects {
     };
 }
 
-objects!(
-    ConfigMap,
-    NetworkPolicy,
-    PodDisruptionBudget,
-    Service,
-    Secret,
-    PersistentVolumeClaim,
-    Pod,
-    Node,
-    EtcdInstance
-);
+objects!(ConfigMap, NetworkPolicy, PodDisruptionBudget, Service, Secret, PersistentVolumeClaim, Pod, Node);
 
 /// Labels, annotations or other text by name.
 pub fn texts<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {

@@ -1,31 +1,47 @@
-//! The custom resource `EtcdInstance`. It is translated to requests of the API, and what the API answers is its status: it has
-//! no logic of its own about clusters.
+//! The custom resources `EtcdInstance` and `EtcdBackup`. They are translated to API requests, and the responses become their
+//! status. They have no logic of their own about clusters.
+//!
+//! `requests` and `status` are pure. `instance`, `connection`, `events` and `backup` do the I/O for one resource.
 
-pub(crate) mod schema;
+mod backup;
+mod client;
+mod connection;
+mod events;
+mod instance;
+mod requests;
+mod schema;
+mod status;
 
-use std::{collections::BTreeMap, sync::Arc, time::Duration};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    sync::Arc,
+    time::Duration,
+};
 
 use async_trait::async_trait;
-use cetcd_core::{EtcdVersion, Instance};
-use k8s_openapi::{
-    api::core::v1::Secret,
-    apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, OwnerReference, Time},
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId,
+    backup::{Policy, Snapshot},
+    owner::{Owner, namespace_of},
 };
-use serde_json::{Value, json};
+use cetcd_driver::{Driver, Next, Task};
+use kube::api::DynamicObject;
+use serde_json::Value;
+use tokio::{sync::Notify, time::Instant};
+use tokio_util::sync::CancellationToken;
 
-use self::schema::{DeletionPolicy, EtcdInstance, GROUP, KIND, Spec, Status, VERSION};
-use crate::{
-    Kubernetes,
-    object::{Kind, Object, texts},
+use self::{
+    client::{Client, RequestError},
+    schema::{EtcdBackup, EtcdInstance, Kind},
 };
+use crate::Kubernetes;
 
-const FINALIZER: &str = "cetcd.io/instance";
-/// Between two lists of the resources.
+/// The pause between two rounds.
 const EVERY: Duration = Duration::from_secs(2);
-/// A connection Secret is written at least in every so many rounds, should it have been deleted.
-const SECRET_ROUNDS: u64 = 30;
+/// How long to list namespace by namespace after a cluster-wide list was forbidden.
+const RETRY_CLUSTER_WIDE: Duration = Duration::from_secs(60);
 
-/// Why a resource is not as it describes. The text goes into its status.
+/// Why a resource does not get what it describes. The text goes into its status.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The service refused a request.
@@ -33,273 +49,247 @@ pub enum Error {
     Api(#[from] cetcd_api::Error),
     /// A request to Kubernetes failed.
     #[error(transparent)]
-    Kubernetes(#[from] cetcd_runtime::Error),
-    /// The resource's status names an instance that the service does not know.
+    Kubernetes(#[from] RequestError),
+    /// The resource had an instance that the store does not have for it.
     #[error(
-        "instance {0} no longer exists in the service; delete this resource and apply it again to create a new instance"
+        "The metadata store has no record of instance {0} for this resource. Its members may still be running, so the \
+         connection Secret is kept and no new instance is created. Recover the store with `cetcd store recover`. See \
+         \"If the instance is unknown\" in docs/guides/kubernetes-resources.md."
     )]
-    InstanceGone(String),
-    /// The namespace has no such network.
-    #[error("`vpcId` does not match any network of the namespace {0}")]
+    InstanceUnknown(String),
+    /// The resource is in a namespace that cetcd does not serve.
+    #[error(
+        "cetcd does not serve the namespace {0}. Add it to the chart value `resourceNamespaces` (the setting \
+         `kubernetes.resource_namespaces`)."
+    )]
+    NotServed(String),
+    /// The resource names a network that it may not use.
+    #[error("`vpcId` does not match any network that this namespace may use. Available: {0}.")]
     NoNetwork(String),
-    /// Something else has the name of the connection Secret.
-    #[error("the Secret {0} has another owner and was not changed")]
-    ForeignSecret(String),
+    /// An object that cetcd did not create has the name of the connection Secret or of the Service.
+    #[error("The {kind} {name} has another owner and was not changed. Delete it, or give this resource another name.")]
+    Foreign {
+        /// `Secret` or `Service`.
+        kind: &'static str,
+        /// The object's name.
+        name: String,
+    },
+    /// The resource's name is not a valid name for a Service.
+    #[error(
+        "No Service can have this resource's name. A Service name starts with a letter, has no dots, and has at most 63 \
+         characters."
+    )]
+    NoServiceName,
+    /// The server certificate does not have the names of the Service yet.
+    #[error("The names of the Service are added to the server certificate when the instance is running.")]
+    NamesPending,
+    /// The resource refers to something that does not exist.
+    #[error("`spec.{field}` refers to {missing}, which does not exist in this namespace.")]
+    Missing {
+        /// The field that has the reference.
+        field: &'static str,
+        /// The kind and name of the missing object.
+        missing: String,
+    },
+    /// The backup to bootstrap from has no snapshot yet.
+    #[error("The EtcdBackup {0} has not completed. The instance is created when it has.")]
+    BackupIncomplete(String),
     /// The members went back to their former version.
-    #[error("the upgrade to {0} failed; see `cetcd tasks` for the reason")]
+    #[error("The upgrade to {0} failed. See `cetcd tasks` for the reason.")]
     UpgradeFailed(EtcdVersion),
 }
 
-/// The service, as a resource asks it. `owner` is the resource's `namespace/name`.
+/// The service, as resources use it. `owner` is an `EtcdInstance`'s `namespace/name`.
 #[async_trait]
 pub trait Api: Send + Sync {
-    /// The instance that the resource made.
-    async fn find(&self, owner: &str) -> Result<Option<Arc<Instance>>, Error>;
+    /// The instances that resources created, including retained ones.
+    async fn instances(&self) -> Result<Vec<Arc<Instance>>, Error>;
 
-    /// Calls an action, and answers what stands under `Response`.
+    /// Calls an action, and returns the content of `Response`.
     async fn call(&self, owner: &str, action: &str, parameters: Value) -> Result<Value, Error>;
 
-    /// Leaves the instance to other callers, or takes it back.
-    async fn release(&self, instance: &Instance, released: bool) -> Result<(), Error>;
+    /// Records which fields the resource owns, or that it has released the instance.
+    async fn set_owner(&self, instance: &Instance, owner: Owner) -> Result<(), Error>;
+
+    /// Whether `password` is the one that the instance's root user should have.
+    async fn is_root_password(&self, instance: &Instance, password: &str) -> Result<bool, Error>;
+
+    /// Whether a task is changing the instance.
+    fn is_changing(&self, id: &InstanceId) -> bool;
+
+    /// The instance's default backup policy.
+    fn default_policy(&self, id: &InstanceId) -> Option<Arc<Policy>>;
+
+    /// A snapshot, if a resource in `namespace` created its instance.
+    fn snapshot(&self, namespace: &str, id: &InstanceId, name: &str) -> Option<Arc<Snapshot>>;
 }
 
-/// One resource, and the service.
-struct Resource<'a> {
+/// Keeps instances as their resources describe them, until `stop` is cancelled.
+pub async fn run(kubernetes: Kubernetes, api: Arc<dyn Api>, stop: CancellationToken) {
+    let client = Client::new(kubernetes.0.cluster.client.clone());
+    // A retained instance is released only after its resource is gone, so a deletion starts a round at once.
+    let deleted = Arc::new(Notify::new());
+    let watch = stop.run_until_cancelled(client.clone().notify_of_deletions(Arc::clone(&deleted)));
+    let make = move || Resources {
+        kubernetes: kubernetes.clone(),
+        api: Arc::clone(&api),
+        client: client.clone(),
+        memories: BTreeMap::new(),
+        forbidden_at: BTreeMap::new(),
+        failures: BTreeSet::new(),
+    };
+    tokio::join!(watch, Driver::new("custom resources", make).woken_by(deleted).run(stop.clone()));
+}
+
+/// The background task. Each step is one round over all resources.
+struct Resources {
+    kubernetes: Kubernetes,
+    api: Arc<dyn Api>,
+    client: Client,
+    /// By the UID of an `EtcdInstance`.
+    memories: BTreeMap<String, instance::Memory>,
+    /// When a cluster-wide list was last forbidden.
+    forbidden_at: BTreeMap<Kind, Instant>,
+    /// The failures of the last round. Each is logged once.
+    failures: BTreeSet<String>,
+}
+
+/// The resources of one kind.
+#[derive(Default)]
+struct Listing {
+    objects: Vec<DynamicObject>,
+    /// The namespaces that were listed. `None` means all.
+    namespaces: Option<BTreeSet<String>>,
+}
+
+impl Listing {
+    /// Whether the resource `namespace/name` is known not to exist.
+    fn lacks(&self, owner: &str) -> bool {
+        let names = |object: &DynamicObject| {
+            object.metadata.namespace.as_deref().zip(object.metadata.name.as_deref()) == owner.split_once('/')
+        };
+        self.namespaces.as_ref().is_none_or(|listed| listed.contains(namespace_of(owner)))
+            && !self.objects.iter().any(names)
+    }
+}
+
+/// What the reconciliation of every resource in one round shares.
+#[derive(Clone, Copy)]
+struct Round<'a> {
     kubernetes: &'a Kubernetes,
     api: &'a dyn Api,
-    object: &'a Object,
-    typed: &'a EtcdInstance,
-    owner: String,
+    client: &'a Client,
+    instances: &'a [Arc<Instance>],
+    backups: &'a [EtcdBackup],
 }
 
-/// Keeps instances as the resources in the namespaces of instances describe them. Never returns.
-pub async fn run(kubernetes: &Kubernetes, api: &dyn Api) {
-    let (mut secrets, mut said) = (BTreeMap::new(), Vec::new());
-    for round in 0.. {
-        if round % SECRET_ROUNDS == 0 {
-            secrets.clear();
+impl Task for Resources {
+    async fn step(&mut self) -> Next {
+        let mut failures = BTreeSet::new();
+        if let Err(error) = self.round(&mut failures).await {
+            failures.insert(error.to_string());
         }
-        let mut failures = Vec::new();
-        for namespace in &kubernetes.0.options.namespaces {
-            let listed = kubernetes.0.cluster.list(Kind::EtcdInstance, namespace, "").await;
-            for object in listed.map_err(|error| failures.push(error.to_string())).unwrap_or_default() {
-                let Object::EtcdInstance(typed) = &object else { continue };
-                let (owner, written) =
-                    (format!("{namespace}/{}", object.name()), secrets.entry(object.uid().to_owned()).or_default());
-                let resource = Resource { kubernetes, api, object: &object, typed, owner };
-                failures.extend(resource.reconcile(written).await.err().map(|error| error.to_string()));
-            }
-        }
-        for failure in failures.iter().filter(|failure| !said.contains(*failure)) {
+        for failure in failures.difference(&self.failures) {
             tracing::warn!("{failure}");
         }
-        said = failures;
-        tokio::time::sleep(EVERY).await;
+        self.failures = failures;
+        Next::After(EVERY)
     }
 }
 
-/// The next request that brings an instance to what `spec` describes.
-fn next_request(spec: &Spec, instance: &Instance) -> Option<(&'static str, Value)> {
-    let has = &instance.spec.cluster;
-    let (action, parameter, value) = if let Some(ids) = spec.subnet_ids.as_ref().filter(|ids| **ids != has.subnet_ids) {
-        ("ModifyEtcdAttribute", "SubnetIds", json!(ids))
-    } else if let Some(size) = spec.disk_size_gb.filter(|size| *size != i64::from(has.disk_size_gb)) {
-        ("ModifyEtcdSettings", "DiskSize", json!(size))
-    } else if let Some(size) = spec.size.filter(|size| *size != i64::from(has.size)) {
-        ("ResizeEtcdInstance", "Size", json!(size))
-    } else if !spec.version.parse::<EtcdVersion>().is_ok_and(|version| version == has.version) {
-        ("UpgradeEtcdInstance", "EtcdVersion", json!(spec.version))
-    } else {
-        return None;
-    };
-    Some((action, json!({ "InstanceId": instance.id, parameter: value })))
+impl Resources {
+    async fn round(&mut self, failures: &mut BTreeSet<String>) -> Result<(), Error> {
+        let listing = self.list(Kind::EtcdInstance, failures).await;
+        let instances = self.api.instances().await?;
+        // A resource that is merely absent never deletes data, whatever its policy was.
+        for instance in &instances {
+            let owner = instance.spec.meta.owner.as_ref().filter(|owner| !owner.released);
+            if let Some(owner) = owner.filter(|owner| listing.lacks(&owner.name)) {
+                let released = self.api.set_owner(instance, Owner { released: true, ..owner.clone() }).await;
+                failures.extend(released.err().map(|error| format!("cannot release {}: {error}", instance.id)));
+            }
+        }
+        let resources: Vec<EtcdInstance> = schema::decode(listing.objects, failures);
+        let backups: Vec<EtcdBackup> = schema::decode(self.list(Kind::EtcdBackup, failures).await.objects, failures);
+        let round = Round {
+            kubernetes: &self.kubernetes,
+            api: &*self.api,
+            client: &self.client,
+            instances: &instances,
+            backups: &backups,
+        };
+        let mut earlier = std::mem::take(&mut self.memories);
+        for resource in &resources {
+            let mut memory = earlier.remove(resource.uid()).unwrap_or_default();
+            let outcome = instance::Reconciler { round, resource }.reconcile(&mut memory).await;
+            failures.extend(outcome.err().map(|error| format!("EtcdInstance {}: {error}", resource.key())));
+            self.memories.insert(resource.uid().to_owned(), memory);
+        }
+        for resource in &backups {
+            let outcome = backup::reconcile(round, resource).await;
+            failures.extend(outcome.err().map(|error| format!("EtcdBackup {}: {error}", resource.key())));
+        }
+        Ok(())
+    }
+
+    /// Lists cluster-wide if that is allowed, and otherwise in each served namespace.
+    async fn list(&mut self, kind: Kind, failures: &mut BTreeSet<String>) -> Listing {
+        let mut listing = Listing { objects: Vec::new(), namespaces: Some(BTreeSet::new()) };
+        let mut note = |error: RequestError| {
+            failures.insert(if error.is_not_found() {
+                format!("the CRD of {kind:?} is not installed; run `kubectl apply --server-side` on the chart's crds")
+            } else {
+                error.to_string()
+            });
+        };
+        if self.forbidden_at.get(&kind).is_none_or(|at| at.elapsed() >= RETRY_CLUSTER_WIDE) {
+            match self.client.list(kind, None).await {
+                Ok(objects) => return Listing { objects, namespaces: None },
+                Err(error) if error.is_forbidden() => self.forbidden_at.insert(kind, Instant::now()),
+                Err(error) => {
+                    // Without its CRD, no resource of the kind exists.
+                    let listing = if error.is_not_found() { Listing::default() } else { listing };
+                    note(error);
+                    return listing;
+                }
+            };
+        }
+        let options = &self.kubernetes.0.options;
+        for namespace in options.namespaces.union(&options.resource_namespaces) {
+            match self.client.list(kind, Some(namespace)).await {
+                Ok(objects) => {
+                    listing.objects.extend(objects);
+                    listing.namespaces.get_or_insert_default().insert(namespace.clone());
+                }
+                Err(error) => note(error),
+            }
+        }
+        listing
+    }
 }
 
-/// The text of a field in a response; empty if there is none.
+impl<'a> Round<'a> {
+    fn serves(self, namespace: &str) -> bool {
+        let options = &self.kubernetes.0.options;
+        options.namespaces.contains(namespace) || options.resource_namespaces.contains(namespace)
+    }
+
+    /// The instances that the resource `namespace/name` created.
+    fn instances_of(self, owner: &str) -> impl Iterator<Item = &'a Instance> {
+        let all = self.instances.iter().map(AsRef::as_ref);
+        all.filter(move |one: &&Instance| one.spec.meta.owner.as_ref().is_some_and(|known| known.name == owner))
+    }
+
+    /// Sends a change after a dry run of it. A change that is refused in every round would otherwise flood the logs.
+    async fn change(self, owner: &str, action: &str, parameters: Value) -> Result<(), Error> {
+        let mut checked = parameters.clone();
+        checked["DryRun"] = true.into();
+        self.api.call(owner, action, checked).await?;
+        self.api.call(owner, action, parameters).await.map(drop)
+    }
+}
+
+/// The text of a field in a response, or an empty string.
 fn text(field: &Value) -> &str {
     field.as_str().unwrap_or_default()
-}
-
-impl Resource<'_> {
-    async fn call(&self, action: &str, parameters: Value) -> Result<Value, Error> {
-        self.api.call(&self.owner, action, parameters).await
-    }
-
-    async fn set_finalizer(&self, is_wanted: bool) -> Result<(), Error> {
-        let mut finalizers = self.typed.metadata.finalizers.clone().unwrap_or_default();
-        if finalizers.iter().any(|name| name == FINALIZER) == is_wanted {
-            return Ok(());
-        }
-        finalizers.retain(|name| name != FINALIZER);
-        finalizers.extend(is_wanted.then(|| FINALIZER.to_owned()));
-        let resource_version = self.typed.metadata.resource_version.clone();
-        let metadata = ObjectMeta { finalizers: Some(finalizers), resource_version, ..Default::default() };
-        Ok(self.kubernetes.0.cluster.patch_metadata(self.object, metadata).await?)
-    }
-
-    /// `written` is what its connection Secret was last given.
-    async fn reconcile(&self, written: &mut BTreeMap<String, String>) -> Result<(), Error> {
-        let (spec, instance) = (&self.typed.spec, self.api.find(&self.owner).await?);
-        if self.object.is_terminating() && (instance.is_none() || spec.deletion_policy == DeletionPolicy::Retain) {
-            if let Some(instance) = instance {
-                self.api.release(&instance, true).await?;
-            }
-            return self.set_finalizer(false).await;
-        }
-        self.set_finalizer(true).await?;
-        let Some(instance) = instance else {
-            let refusal = self.create().await.err();
-            return self.report(Status { phase: "creating".to_owned(), ..Status::default() }, &[], refusal).await;
-        };
-        self.api.release(&instance, false).await?;
-        let about = json!({ "InstanceId": instance.id });
-        let request = if self.object.is_terminating() {
-            Some(("DeleteEtcdInstance", about.clone()))
-        } else {
-            next_request(spec, &instance)
-        };
-        let listed = self.call("DescribeEtcdInstances", json!({ "InstanceIds": [instance.id] })).await?;
-        let (shown, health) = (&listed["Etcds"][0], self.call("DescribeEtcdHealth", about.clone()).await?);
-        let mut status = Status {
-            instance_id: Some(instance.id.to_string()),
-            phase: text(&shown["Status"]).to_owned(),
-            endpoint: Some(text(&shown["Endpoint"]).to_owned()),
-            version: shown["Version"].as_str().map(str::to_owned),
-            ..Status::default()
-        };
-        let mut refusal = None;
-        let is_idle = ["running", "abnormal"].contains(&text(&shown["Status"]));
-        if let Some((action, parameters)) =
-            request.filter(|_| !instance.spec.requests.deleting && (is_idle || self.object.is_terminating()))
-        {
-            refusal = self.change(action, parameters).await.err();
-            if refusal.is_none() {
-                "updating".clone_into(&mut status.phase);
-            }
-        } else if is_idle && text(&shown["Version"]) != instance.spec.cluster.version.to_string() {
-            refusal = Some(Error::UpgradeFailed(instance.spec.cluster.version.clone()));
-        }
-        if is_idle {
-            refusal = refusal.or(self.connect(&instance, about, written).await.err());
-        }
-        self.report(status, health["Conditions"].as_array().map_or(&[], Vec::as_slice), refusal).await
-    }
-
-    /// A dry run comes first: what is refused in every round would fill the audit log.
-    async fn change(&self, action: &str, parameters: Value) -> Result<(), Error> {
-        let mut checked = parameters.clone();
-        checked["DryRun"] = json!(true);
-        self.call(action, checked).await?;
-        self.call(action, parameters).await.map(drop)
-    }
-
-    async fn create(&self) -> Result<(), Error> {
-        let (spec, namespace) = (&self.typed.spec, self.object.namespace());
-        // An empty cluster must not take the place of one that a store from an older copy has forgotten.
-        if let Some(id) = &self.typed.status.instance_id {
-            return Err(Error::InstanceGone(id.clone()));
-        }
-        let mut vpcs = self
-            .kubernetes
-            .0
-            .options
-            .networks
-            .0
-            .iter()
-            .filter(|vpc| vpc.on_kubernetes().is_some_and(|on| on.namespace == namespace));
-        let vpc = vpcs.find(|vpc| spec.vpc_id.as_ref().is_none_or(|id| *id == vpc.id));
-        let vpc = vpc.ok_or_else(|| Error::NoNetwork(namespace.to_owned()))?;
-        let subnets =
-            spec.subnet_ids.clone().unwrap_or_else(|| vpc.subnets.iter().map(|subnet| subnet.id.clone()).collect());
-        let parameters = json!({
-            "Name": self.object.name(), "VpcId": vpc.id, "ServiceSubnetId": subnets.first(), "SubnetIds": subnets,
-            "EtcdVersion": spec.version, "Size": spec.size, "DiskSize": spec.disk_size_gb,
-        });
-        self.change("CreateEtcdInstance", parameters).await
-    }
-
-    /// Keeps the Secret with all that a client needs, also over a rotation.
-    async fn connect(
-        &self,
-        instance: &Instance,
-        mut about: Value,
-        written: &mut BTreeMap<String, String>,
-    ) -> Result<(), Error> {
-        // The Secret follows every renewal, so it says nothing about the copies that users have.
-        about["Temporary"] = true.into();
-        let (object, answer) = (&self.object, self.call("DescribeEtcdCredentials", about).await?);
-        let (pair, endpoint) =
-            (&answer["Credentials"][0], format!("https://{}.{}.svc:2379", instance.id, object.namespace()));
-        let data = texts([
-            ("endpoint", &endpoint),
-            ("ca.crt", text(&pair["CACert"])),
-            ("tls.crt", text(&pair["Cert"])),
-            ("tls.key", text(&pair["Key"])),
-        ]);
-        if *written == data {
-            return Ok(());
-        }
-        let (cluster, name) = (&self.kubernetes.0.cluster, format!("{}-connection", object.name()));
-        let is_ours = |secret: &Object| {
-            secret.metadata().owner_references.iter().flatten().next().is_some_and(|owner| owner.kind == KIND)
-        };
-        if cluster.get(Kind::Secret, object.namespace(), &name).await?.is_some_and(|secret| !is_ours(&secret)) {
-            return Err(Error::ForeignSecret(name));
-        }
-        let owner = OwnerReference {
-            api_version: format!("{GROUP}/{VERSION}"),
-            kind: KIND.to_owned(),
-            name: object.name().to_owned(),
-            uid: object.uid().to_owned(),
-            ..Default::default()
-        };
-        let metadata = ObjectMeta {
-            name: Some(name),
-            namespace: Some(object.namespace().to_owned()),
-            owner_references: Some(vec![owner]),
-            ..Default::default()
-        };
-        cluster.apply(&Secret { metadata, string_data: Some(data.clone()), ..Default::default() }.into()).await?;
-        *written = data;
-        Ok(())
-    }
-
-    /// Writes the status: `Ready`, and the conditions of the instance.
-    async fn report(&self, mut status: Status, conditions: &[Value], refusal: Option<Error>) -> Result<(), Error> {
-        let (before, generation) = (&self.typed.status, self.typed.metadata.generation);
-        let now = Time(self.kubernetes.0.clock.now());
-        let condition = |kind: &str, holds: bool, reason: &str, message: &str| {
-            let holds = if holds { "True" } else { "False" };
-            let same = before.conditions.iter().find(|known| known.type_ == kind && known.status == holds);
-            Condition {
-                type_: kind.to_owned(),
-                status: holds.to_owned(),
-                reason: reason.to_owned(),
-                message: message.to_owned(),
-                last_transition_time: same.map_or(&now, |known| &known.last_transition_time).clone(),
-                observed_generation: generation,
-            }
-        };
-        let trouble = conditions
-            .iter()
-            .filter(|one| one["Holds"] == false)
-            .map(|one| text(&one["Reason"]))
-            .collect::<Vec<_>>()
-            .join("; ");
-        let ready = match (&refusal, status.phase.as_str()) {
-            (Some(refusal), _) => condition("Ready", false, "Refused", &refusal.to_string()),
-            (None, "running") => condition("Ready", true, "Running", ""),
-            (None, "abnormal" | "isolated") => condition("Ready", false, "Degraded", &trouble),
-            (None, _) => condition("Ready", false, "Progressing", &trouble),
-        };
-        let mirrored = conditions
-            .iter()
-            .map(|one| condition(text(&one["Type"]), one["Holds"] == true, "Observed", text(&one["Reason"])));
-        status.conditions = std::iter::once(ready).chain(mirrored).collect();
-        status.observed_generation = generation;
-        if status != *before {
-            self.kubernetes.0.cluster.patch(self.object, Some("status"), json!({ "status": status })).await?;
-        }
-        Ok(())
-    }
 }

@@ -27,11 +27,17 @@ networks:
 createNamespaces: true
 # How long a member may be unreachable before it is replaced.
 replaceAfter: 5m
-# Let cetcd list and watch nodes, its only cluster-wide permission. It can then transfer leadership when a node is cordoned.
+# Let cetcd list and watch nodes. It can then transfer leadership when a node is cordoned.
 # Otherwise, leadership moves only when the pod is evicted.
 readNodes: true
-# Manage instances from EtcdInstance resources.
+# Manage instances from EtcdInstance and EtcdBackup resources.
 customResources: true
+# Application namespaces in which those resources are served, besides the networks' namespaces. They must already exist.
+# cetcd may get, create and patch Secrets and Services there. Their resources may use every network.
+resourceNamespaces: []
+# Let cetcd list and patch those resources in all namespaces. It can then explain why it does not serve one, and finish
+# a resource's deletion while its namespace is being deleted. If null, this follows readNodes.
+clusterWideResources: null
 # Allow only pods with the label client.cetcd/ID=true to connect to the instance with that ID.
 labelledClients: false
 # Reject manual deletion of a member's pod or PVC, unless it has the label cetcd/may-delete=true. Evictions still work.

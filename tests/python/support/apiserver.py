@@ -11,7 +11,7 @@ from .server import free_port
 from .waiting import until
 
 PROGRAMS = os.environ.get("CETCD_TEST_KUBE")
-CONTROLLERS = "serviceaccount,garbagecollector,pvc-protection,resourcequota"
+CONTROLLERS = "serviceaccount,garbagecollector,pvc-protection,resourcequota,namespace"
 
 
 def kubeconfig(path, cluster, token):

@@ -15,6 +15,9 @@ use crate::{
 #[expect(missing_docs, reason = "the fields are those of Spec")]
 pub struct Outline {
     pub name: String,
+    /// The `namespace/name` of the resource that created the instance. It is not inherited.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub owner: Option<String>,
     pub vpc_id: String,
     pub service_subnet_id: String,
     pub subnet_ids: Vec<String>,
@@ -33,6 +36,7 @@ impl Outline {
     pub fn of(spec: &Spec) -> Self {
         Self {
             name: spec.meta.name.clone(),
+            owner: spec.meta.owner.as_ref().map(|owner| owner.name.clone()),
             vpc_id: spec.cluster.vpc_id.clone(),
             service_subnet_id: spec.cluster.service_subnet_id.clone(),
             subnet_ids: spec.cluster.subnet_ids.clone(),

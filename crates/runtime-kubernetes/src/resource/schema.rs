@@ -1,31 +1,170 @@
-//! The custom resource `EtcdInstance`, as the chart's definition declares it.
+//! The custom resources, as the chart's CRDs declare them. Values are passed to the API as they are, which validates them.
 
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta};
-use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
 
-pub const GROUP: &str = "cetcd.io";
-pub const VERSION: &str = "v1alpha1";
-pub const KIND: &str = "EtcdInstance";
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
+use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
+use serde::{Deserialize, Serialize, de::DeserializeOwned};
+use serde_json::json;
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct EtcdInstance {
-    pub metadata: ObjectMeta,
-    pub spec: Spec,
-    #[serde(default)]
-    pub status: Status,
+const GROUP: &str = "cetcd.io";
+const VERSION: &str = "v1alpha1";
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Kind {
+    EtcdInstance,
+    EtcdBackup,
 }
 
-/// Values are passed to the API as they are, which validates them.
-#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+impl Kind {
+    pub fn resource(self) -> ApiResource {
+        ApiResource::from_gvk(&GroupVersionKind::gvk(GROUP, VERSION, &format!("{self:?}")))
+    }
+}
+
+/// The `spec` of a custom resource.
+pub trait Spec: DeserializeOwned + Sync {
+    const KIND: Kind;
+    type Status: Default + Serialize + DeserializeOwned + Sync;
+}
+
+#[derive(Deserialize)]
+#[serde(bound = "")]
+pub struct Resource<S: Spec> {
+    pub metadata: ObjectMeta,
+    pub spec: S,
+    #[serde(default)]
+    pub status: S::Status,
+}
+
+pub type EtcdInstance = Resource<InstanceSpec>;
+pub type EtcdBackup = Resource<BackupSpec>;
+
+impl<S: Spec> Resource<S> {
+    pub fn name(&self) -> &str {
+        self.metadata.name.as_deref().unwrap_or_default()
+    }
+
+    pub fn namespace(&self) -> &str {
+        self.metadata.namespace.as_deref().unwrap_or_default()
+    }
+
+    /// `namespace/name`.
+    pub fn key(&self) -> String {
+        format!("{}/{}", self.namespace(), self.name())
+    }
+
+    pub fn uid(&self) -> &str {
+        self.metadata.uid.as_deref().unwrap_or_default()
+    }
+
+    pub fn annotation(&self, name: &str) -> Option<&str> {
+        self.metadata.annotations.as_ref()?.get(name).map(String::as_str)
+    }
+
+    pub fn is_terminating(&self) -> bool {
+        self.metadata.deletion_timestamp.is_some()
+    }
+}
+
+/// Decodes each resource on its own, so that an unreadable one does not block the others.
+pub fn decode<S: Spec>(objects: Vec<DynamicObject>, failures: &mut BTreeSet<String>) -> Vec<Resource<S>> {
+    let mut resources = Vec::new();
+    for object in objects {
+        match serde_json::from_value(json!(object)) {
+            Ok(resource) => resources.push(resource),
+            Err(error) => {
+                let ObjectMeta { namespace, name, .. } = object.metadata;
+                let (namespace, name) = (namespace.unwrap_or_default(), name.unwrap_or_default());
+                failures.insert(format!("cannot read {:?} {namespace}/{name}: {error}", S::KIND));
+            }
+        }
+    }
+    resources
+}
+
+/// An absent field leaves the instance's setting as it is.
+#[derive(Debug, Default, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Spec {
+pub struct InstanceSpec {
     pub version: String,
     pub size: Option<i64>,
     #[serde(rename = "diskSizeGB")]
     pub disk_size_gb: Option<i64>,
     pub vpc_id: Option<String>,
     pub subnet_ids: Option<Vec<String>>,
+    pub resources: Option<Resources>,
+    pub compaction: Option<Compaction>,
+    pub tuning: Tuning,
+    pub auth: Option<Auth>,
+    pub backup: Schedule,
+    pub maintenance_window: Option<String>,
+    pub bootstrap: Option<Bootstrap>,
     pub deletion_policy: DeletionPolicy,
+}
+
+impl Spec for InstanceSpec {
+    const KIND: Kind = Kind::EtcdInstance;
+    type Status = InstanceStatus;
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Resources {
+    pub cpu: u64,
+    #[serde(rename = "memoryGiB")]
+    pub memory_gib: u64,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Compaction {
+    /// `periodic`, `revision` or `none`.
+    pub mode: String,
+    pub retention: Option<String>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Tuning {
+    pub max_request_bytes: Option<u64>,
+    pub max_txn_ops: Option<u64>,
+    pub snapshot_count: Option<u64>,
+    pub heartbeat_interval_ms: Option<u64>,
+    pub election_timeout_ms: Option<u64>,
+    pub lease_checkpoints: Option<bool>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Auth {
+    pub enabled: bool,
+    pub root_password_secret: Option<SecretKey>,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+pub struct SecretKey {
+    pub name: String,
+    pub key: String,
+}
+
+/// The default backup policy.
+#[derive(Debug, Default, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Schedule {
+    pub interval_seconds: Option<u64>,
+    pub keep_last: Option<u64>,
+    pub keep_hourly: Option<u64>,
+    pub keep_daily: Option<u64>,
+    pub keep_weekly: Option<u64>,
+}
+
+/// The snapshot that a new instance starts from: `backup`, or `snapshot` with `instance` or `instance_id`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Bootstrap {
+    pub backup: Option<String>,
+    pub instance: Option<String>,
+    pub instance_id: Option<String>,
+    pub snapshot: Option<String>,
 }
 
 /// What happens to the instance when its resource is deleted.
@@ -36,17 +175,53 @@ pub enum DeletionPolicy {
     Delete,
 }
 
-/// It is written as a merge patch, so an absent field keeps its former value.
+/// Written as a merge patch: a skipped field keeps its value, and a null removes it.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
-pub struct Status {
+pub struct InstanceStatus {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub instance_id: Option<String>,
     pub phase: String,
-    #[serde(skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
+    /// The URL of the Service that is named after the resource.
+    pub address: Option<String>,
     pub version: Option<String>,
     pub observed_generation: Option<i64>,
+    pub last_heartbeat_time: Option<Time>,
+    pub conditions: Vec<Condition>,
+}
+
+#[derive(Debug, Deserialize)]
+pub struct BackupSpec {
+    /// The name of an `EtcdInstance` in the same namespace.
+    pub instance: String,
+}
+
+impl Spec for BackupSpec {
+    const KIND: Kind = Kind::EtcdBackup;
+    type Status = BackupStatus;
+}
+
+#[derive(Debug, Clone, Copy, Default, PartialEq, Serialize, Deserialize)]
+pub enum BackupPhase {
+    /// The snapshot has not been requested yet.
+    #[default]
+    Pending,
+    Running,
+    Completed,
+    Failed,
+    /// The snapshot was deleted, or is not in the storage.
+    Missing,
+}
+
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+pub struct BackupStatus {
+    pub phase: BackupPhase,
+    pub instance_id: Option<String>,
+    pub snapshot: Option<String>,
+    pub revision: Option<i64>,
+    pub size_bytes: Option<u64>,
+    pub completion_time: Option<String>,
     pub conditions: Vec<Condition>,
 }

@@ -5,7 +5,13 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 use async_trait::async_trait;
 use cetcd_controller::World;
-use cetcd_core::{Instance, member::KeyPair, network::Vpc};
+use cetcd_core::{
+    Instance, InstanceId,
+    backup::{DEFAULT_POLICY, Policy, Snapshot},
+    member::KeyPair,
+    network::Vpc,
+    owner::Owner,
+};
 use cetcd_gateway::Gateway;
 use cetcd_pki::{Authority, CA_LIFE};
 use cetcd_runtime_kubernetes::{Kubernetes, Options, resource};
@@ -24,6 +30,8 @@ pub(super) async fn open(base: &Base, world: World, stop: &CancellationToken) ->
     let settings = base.settings.kubernetes.clone();
     let options = Options {
         namespaces: base.networks.0.iter().filter_map(Vpc::on_kubernetes).map(|on| on.namespace).collect(),
+        resource_namespaces: settings.resource_namespaces.into_iter().collect(),
+        cluster_domain: settings.cluster_domain,
         networks: base.settings.networks.clone(),
         kubeconfig: settings.kubeconfig,
         agent_image: settings.agent_image,
@@ -60,9 +68,14 @@ async fn authority(Base { store, sealer, clock, .. }: &Base) -> Result<Authority
     Ok(Authority::from_pem(&pair.cert, &pair.key)?.extended(clock.now(), CA_LIFE)?)
 }
 
-/// Keeps instances as custom resources describe them. Never returns.
-pub(super) async fn follow_resources(kubernetes: Kubernetes, gateway: Gateway<Service>, region: String) {
-    resource::run(&kubernetes, &OwnApi { gateway, region }).await;
+/// Keeps instances as custom resources describe them, until `stop` is cancelled.
+pub(super) async fn follow_resources(
+    kubernetes: Kubernetes,
+    gateway: Gateway<Service>,
+    region: String,
+    stop: CancellationToken,
+) {
+    resource::run(kubernetes, Arc::new(OwnApi { gateway, region }), stop).await;
 }
 
 struct OwnApi {
@@ -72,15 +85,31 @@ struct OwnApi {
 
 #[async_trait]
 impl resource::Api for OwnApi {
-    async fn find(&self, owner: &str) -> Result<Option<Arc<Instance>>, resource::Error> {
-        self.gateway.owned_by(owner).await.map_err(Into::into)
+    async fn instances(&self) -> Result<Vec<Arc<Instance>>, resource::Error> {
+        self.gateway.owned_instances().await.map_err(Into::into)
     }
 
     async fn call(&self, owner: &str, action: &str, parameters: Value) -> Result<Value, resource::Error> {
         self.gateway.call_for(owner, &self.region, action, &parameters).await.map_err(Into::into)
     }
 
-    async fn release(&self, instance: &Instance, released: bool) -> Result<(), resource::Error> {
-        self.gateway.release(instance, released).await.map_err(Into::into)
+    async fn set_owner(&self, instance: &Instance, owner: Owner) -> Result<(), resource::Error> {
+        self.gateway.set_owner(instance, owner).await.map_err(Into::into)
+    }
+
+    async fn is_root_password(&self, instance: &Instance, password: &str) -> Result<bool, resource::Error> {
+        self.gateway.service().is_root_password(instance, password).await.map_err(Into::into)
+    }
+
+    fn is_changing(&self, id: &InstanceId) -> bool {
+        self.gateway.service().changing_task(id).is_some()
+    }
+
+    fn default_policy(&self, id: &InstanceId) -> Option<Arc<Policy>> {
+        self.gateway.service().view.policies_of(id).into_iter().find(|policy| policy.name == DEFAULT_POLICY)
+    }
+
+    fn snapshot(&self, namespace: &str, id: &InstanceId, name: &str) -> Option<Arc<Snapshot>> {
+        self.gateway.service().snapshot_in(namespace, id, name)
     }
 }

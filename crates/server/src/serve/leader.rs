@@ -63,11 +63,7 @@ impl Leader {
         #[cfg(feature = "kubernetes")]
         if let Some(kubernetes) = self.resources.clone() {
             let region = super::root::preferred_region(&self.settings.regions).to_owned();
-            work.spawn(end.clone().run_until_cancelled_owned(super::kubernetes::follow_resources(
-                kubernetes,
-                self.gateway.clone(),
-                region,
-            )));
+            work.spawn(super::kubernetes::follow_resources(kubernetes, self.gateway.clone(), region, end.clone()));
         }
         let all_current = async {
             let _ = first_observation.await;

@@ -32,6 +32,10 @@ pub struct Kubernetes {
     pub labelled_clients: bool,
     /// Whether resources of the kind `EtcdInstance` are followed.
     pub custom_resources: bool,
+    /// The namespaces in which custom resources are served, besides those of the networks.
+    pub resource_namespaces: Vec<String>,
+    /// The DNS domain of the cluster.
+    pub cluster_domain: String,
 }
 
 impl Default for Kubernetes {
@@ -45,6 +49,8 @@ impl Default for Kubernetes {
             metrics_namespace: None,
             labelled_clients: false,
             custom_resources: false,
+            resource_namespaces: Vec::new(),
+            cluster_domain: "cluster.local".to_owned(),
         }
     }
 }

@@ -1,41 +1,90 @@
-//! Instances that a custom resource describes: its requests, and the refusal of those that it would undo.
+//! Instances that a custom resource describes: the resource's requests, and the refusal of changes that it would undo.
 
 use std::sync::Arc;
 
 use cetcd_api::{Code, Error};
-use cetcd_core::{Instance, instance::Spec, owner::Owner, task::TaskKind};
+use cetcd_core::{
+    Instance, InstanceId,
+    backup::{Outline, Policy, Snapshot},
+    instance::Spec,
+    owner::{Field, Owner, namespace_of},
+    task::TaskKind,
+};
+use cetcd_store::records;
 use jiff::Timestamp;
 
+use super::commit::store_error;
 use crate::{Context, Service, accounts::ROOT_ACCOUNT};
 
 /// Stands before the name of a resource where other requests have a SecretId, also in the audit log. No key pair has a slash.
 const RESOURCE: &str = "EtcdInstance/";
 
+/// The `namespace/name` of the resource that makes this request.
+fn calling_resource(context: &Context) -> Option<&str> {
+    context.secret_id.strip_prefix(RESOURCE)
+}
+
 /// The owner of an instance that this request creates.
 pub(crate) fn owner(context: &Context) -> Option<Owner> {
-    context.secret_id.strip_prefix(RESOURCE).map(|name| Owner { name: name.to_owned(), released: false })
+    calling_resource(context).map(|name| Owner { name: name.to_owned(), released: false, fields: [].into() })
+}
+
+/// The resource that manages the instance, unless that resource is the caller.
+fn other_owner<'a>(context: &Context, spec: &'a Spec) -> Option<&'a Owner> {
+    spec.meta.owner.as_ref().filter(|owner| !owner.released && calling_resource(context) != Some(&owner.name))
 }
 
 /// Refuses a change of what a resource describes, unless that resource asks for it.
 pub(crate) fn require_owner(context: &Context, current: &Spec, wanted: &Spec) -> Result<(), Error> {
-    let Some(name) = current.owner_against(wanted).filter(|_| owner(context) != current.meta.owner) else {
-        return Ok(());
-    };
-    Err(Error::new(
+    let Some(owner) = other_owner(context, current) else { return Ok(()) };
+    let name = &owner.name;
+    if let Some(domain) = owner.service_name_removed(current, wanted) {
+        return Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The Service of the Kubernetes resource EtcdInstance `{name}` needs the name `{domain}`. Keep it in `CustomDomains`."
+            ),
+            format!(
+                "Kubernetes 资源 EtcdInstance `{name}` 的 Service 需要域名 `{domain}`，请将其保留在 `CustomDomains` 中。"
+            ),
+        ));
+    }
+    if wanted.requests.deleting != current.requests.deleting {
+        return Err(Error::new(
+            Code::OperationDenied,
+            format!("The Kubernetes resource EtcdInstance `{name}` manages this instance. Delete that resource first."),
+            format!("该实例由 Kubernetes 资源 EtcdInstance `{name}` 管理，请先删除该资源。"),
+        ));
+    }
+    owner.field_changed(current, wanted).map_or(Ok(()), |field| Err(owned(owner, field)))
+}
+
+/// Like [`require_owner`], for a backup policy. `wanted` is `None` if the policy is deleted.
+pub(crate) fn require_policy_owner(
+    context: &Context,
+    instance: &Instance,
+    current: &Policy,
+    wanted: Option<&Policy>,
+) -> Result<(), Error> {
+    let Some(owner) = other_owner(context, &instance.spec) else { return Ok(()) };
+    owner.policy_field_changed(current, wanted).map_or(Ok(()), |field| Err(owned(owner, field)))
+}
+
+fn owned(Owner { name, .. }: &Owner, field: Field) -> Error {
+    let path = field.path();
+    Error::new(
         Code::OperationDenied,
         format!(
-            "The Kubernetes resource EtcdInstance `{name}` manages the size, version, subnets and storage of this instance. Change or delete that resource instead."
+            "The Kubernetes resource EtcdInstance `{name}` manages this setting as `spec.{path}`. Change that resource instead."
         ),
-        format!(
-            "该实例的规模、版本、子网和存储由 Kubernetes 资源 EtcdInstance `{name}` 管理，请改为修改或删除该资源。"
-        ),
-    ))
+        format!("该设置由 Kubernetes 资源 EtcdInstance `{name}` 的 `spec.{path}` 管理，请改为修改该资源。"),
+    )
 }
 
 impl Service {
-    /// The instance that the resource `namespace/name` created.
-    pub fn owned_by(&self, name: &str) -> Option<Arc<Instance>> {
-        self.view.instances_where(|one| one.spec.meta.owner.as_ref().is_some_and(|owner| owner.name == name)).pop()
+    /// The instances that resources created, including retained ones.
+    pub fn owned_instances(&self) -> Vec<Arc<Instance>> {
+        self.view.instances_where(|one| one.spec.meta.owner.is_some())
     }
 
     /// The context of a request that this resource makes, in the first account.
@@ -43,17 +92,52 @@ impl Service {
         Context { secret_id: format!("{RESOURCE}{name}").into(), ..self.as_root(ROOT_ACCOUNT, region, now) }
     }
 
-    /// Lets other callers change an instance that a resource describes, or gives it back to the resource.
-    pub async fn release(&self, instance: &Instance, released: bool, now: Timestamp) -> Result<(), Error> {
-        let owner = instance.spec.meta.owner.clone().map(|owner| Owner { released, ..owner });
-        if owner == instance.spec.meta.owner {
+    /// Records which fields the instance's resource owns, or that the resource has released it.
+    pub async fn set_owner(&self, instance: &Instance, owner: Owner, now: Timestamp) -> Result<(), Error> {
+        if instance.spec.meta.owner.as_ref() == Some(&owner) {
             return Ok(());
         }
         let change = |instance: &mut Instance| {
-            instance.spec.meta.owner.clone_from(&owner);
+            instance.spec.meta.owner = Some(owner.clone());
             Ok(())
         };
         let context = self.as_root(&instance.account, &instance.region, now);
         self.converge(&context, instance.id.as_str(), TaskKind::ModifyAttribute, change).await
+    }
+
+    /// Whether `password` is the one that the instance's root user should have.
+    pub async fn is_root_password(&self, instance: &Instance, password: &str) -> Result<bool, Error> {
+        let known = records::root_passwords(self.store.as_ref(), &self.sealer, &instance.id).await;
+        let known = known.map_err(|error| store_error("read the passwords of an instance", &error))?;
+        Ok(known.value.generation_of_newest(password) == Some(instance.spec.cluster.auth.password_generation))
+    }
+
+    /// A snapshot, if a resource in `namespace` created its instance.
+    pub fn snapshot_in(&self, namespace: &str, id: &InstanceId, name: &str) -> Option<Arc<Snapshot>> {
+        let snapshot = self.view.snapshots_of(id).into_iter().find(|snapshot| snapshot.name == name)?;
+        self.belongs_to(namespace, id).then_some(snapshot)
+    }
+
+    /// Refuses to give a resource the data of an instance that no resource in its namespace created.
+    pub(crate) fn require_same_namespace(&self, context: &Context, source: &InstanceId) -> Result<(), Error> {
+        let namespace = calling_resource(context).map(namespace_of);
+        let Some(namespace) = namespace.filter(|namespace| !self.belongs_to(namespace, source)) else { return Ok(()) };
+        Err(Error::new(
+            Code::ResourceNotFound,
+            format!(
+                "The namespace `{namespace}` has no instance `{source}`. A resource can use only the snapshots of instances that were created in its own namespace."
+            ),
+            format!("命名空间 `{namespace}` 中没有实例 `{source}`。资源只能使用在其所在命名空间中创建的实例的快照。"),
+        ))
+    }
+
+    /// The snapshots of a deleted instance remember its owner.
+    fn belongs_to(&self, namespace: &str, id: &InstanceId) -> bool {
+        let owner = match self.view.instance(id) {
+            Some(instance) => instance.value.spec.meta.owner.as_ref().map(|owner| owner.name.clone()),
+            None => Outline::newest(self.view.snapshots_of(id).iter().map(AsRef::as_ref))
+                .and_then(|outline| outline.owner.clone()),
+        };
+        owner.is_some_and(|owner| namespace_of(&owner) == namespace)
     }
 }

@@ -27,6 +27,7 @@ mod internet;
 mod metrics;
 mod offers;
 mod operations;
+mod ownership;
 mod policies;
 mod presets;
 mod prometheus;

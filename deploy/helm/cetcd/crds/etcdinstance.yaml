@@ -16,6 +16,8 @@ spec:
         - {name: Ready, type: string, jsonPath: '.status.conditions[?(@.type=="Ready")].status'}
         - {name: Size, type: integer, jsonPath: .spec.size}
         - {name: Version, type: string, jsonPath: .status.version}
+        - {name: Heartbeat, type: date, jsonPath: .status.lastHeartbeatTime, description: The age of the status. Above two minutes it is stale.}
+        - {name: Address, type: string, jsonPath: .status.address, priority: 1}
         - {name: Age, type: date, jsonPath: .metadata.creationTimestamp}
       schema:
         openAPIV3Schema:
@@ -28,6 +30,8 @@ spec:
               required: [version]
               x-kubernetes-validations:
                 - {rule: "has(self.vpcId) == has(oldSelf.vpcId) && (!has(self.vpcId) || self.vpcId == oldSelf.vpcId)", message: vpcId cannot be changed}
+                - rule: has(self.storageClass) == has(oldSelf.storageClass) && (!has(self.storageClass) || self.storageClass == oldSelf.storageClass)
+                  message: storageClass cannot be changed
               properties:
                 version:
                   description: The version of etcd. An upgrade goes to a later patch, or to the next minor version.
@@ -36,19 +40,108 @@ spec:
                   pattern: ^v3\.[0-9]+\.[0-9]+$
                 size: {description: The number of members., type: integer, enum: [1, 3, 5, 7, 9], default: 3}
                 diskSizeGB:
-                  description: The volume of each member.
+                  description: The volume of each member. It can be lowered again only while no volume has grown.
                   type: integer
                   minimum: 1
                   maximum: 32000
                   default: 20
-                  x-kubernetes-validations: [{rule: self >= oldSelf, message: a volume cannot shrink}]
-                vpcId: {description: A network of this namespace; the first where absent., type: string, maxLength: 64}
+                storageClass: {description: The storage class of the volumes. Defaults to that of the subnet or network., type: string, minLength: 1, maxLength: 253}
+                vpcId: {description: The network. Defaults to the first one that this namespace may use., type: string, maxLength: 64}
                 subnetIds:
                   description: The subnets that members are spread over; all of the network where absent.
                   type: array
                   minItems: 1
                   items: {type: string}
                   x-kubernetes-list-type: set
+                resources:
+                  description: The request and limit of each member.
+                  type: object
+                  required: [cpu, memoryGiB]
+                  properties:
+                    cpu: {description: Whole cores., type: integer, minimum: 1, maximum: 128}
+                    memoryGiB: {type: integer, minimum: 1, maximum: 1024}
+                pods:
+                  description: Settings of the instance's pods, in Kubernetes' form. The network must have instancePodSettings.
+                  type: object
+                  properties:
+                    tolerations: {type: array, maxItems: 32, items: {type: object, x-kubernetes-preserve-unknown-fields: true}}
+                    nodeSelector: {type: object, additionalProperties: {type: string}}
+                    affinity: {type: object, x-kubernetes-preserve-unknown-fields: true}
+                    priorityClassName: {type: string}
+                    imagePullSecrets:
+                      description: Secrets in the namespace of the members.
+                      type: array
+                      maxItems: 32
+                      items: {type: object, required: [name], properties: {name: {type: string}}}
+                    labels: {type: object, additionalProperties: {type: string}}
+                    annotations: {type: object, additionalProperties: {type: string}}
+                compaction:
+                  description: Automatic compaction of the key history.
+                  type: object
+                  required: [mode]
+                  x-kubernetes-validations:
+                    - {rule: "(self.mode == 'none') != has(self.retention)", message: "the modes periodic and revision need a retention, and none takes no retention"}
+                  properties:
+                    mode: {type: string, enum: [periodic, revision, none]}
+                    retention: {description: "A duration such as 1h, or a number of revisions in quotes.", type: string, minLength: 1, maxLength: 32}
+                tuning:
+                  description: etcd's limits and timeouts. A change restarts the members one at a time.
+                  type: object
+                  properties:
+                    maxRequestBytes: {type: integer, minimum: 1024, maximum: 10485760}
+                    maxTxnOps: {type: integer, minimum: 1, maximum: 10000}
+                    snapshotCount: {type: integer, minimum: 1000, maximum: 100000}
+                    heartbeatIntervalMs: {type: integer, minimum: 10, maximum: 10000}
+                    electionTimeoutMs: {description: At least five heartbeat intervals., type: integer, minimum: 50, maximum: 50000}
+                    leaseCheckpoints: {type: boolean}
+                auth:
+                  description: etcd's own authentication.
+                  type: object
+                  x-kubernetes-validations:
+                    - {rule: "!self.enabled || has(self.rootPasswordSecret)", message: rootPasswordSecret is required while enabled is true}
+                  properties:
+                    enabled: {type: boolean, default: true}
+                    rootPasswordSecret:
+                      description: A Secret in this namespace with the password of the etcd user root. Changes are applied.
+                      type: object
+                      required: [name]
+                      properties:
+                        name: {type: string, maxLength: 253, pattern: "^[a-z0-9][a-z0-9.-]*$"}
+                        key: {type: string, minLength: 1, maxLength: 253, default: password}
+                tls:
+                  type: object
+                  properties:
+                    caSecret:
+                      description: A Secret in this namespace with a CA in tls.crt and tls.key. It issues the client and server certificates.
+                      type: string
+                      maxLength: 253
+                      pattern: ^[a-z0-9][a-z0-9.-]*$
+                backup:
+                  description: The schedule and retention of the default backup policy.
+                  type: object
+                  properties:
+                    intervalSeconds: {type: integer, minimum: 60, maximum: 31536000}
+                    keepLast: {type: integer, minimum: 1, maximum: 1000}
+                    keepHourly: {type: integer, minimum: 0, maximum: 1000}
+                    keepDaily: {type: integer, minimum: 0, maximum: 1000}
+                    keepWeekly: {type: integer, minimum: 0, maximum: 1000}
+                maintenanceWindow:
+                  description: For example 02:00-05:00 or 02:00-05:00 Asia/Shanghai. An empty string selects the service's window.
+                  type: string
+                  maxLength: 64
+                bootstrap:
+                  description: The snapshot that a new instance starts from. It is ignored once the instance exists.
+                  type: object
+                  x-kubernetes-validations:
+                    - rule: "[has(self.backup), has(self.instance), has(self.instanceId)].exists_one(given, given)"
+                      message: set exactly one of backup, instance and instanceId
+                    - {rule: has(self.backup) != has(self.snapshot), message: "instance and instanceId need a snapshot, and backup takes none"}
+                  properties:
+                    backup: {description: An EtcdBackup in this namespace., type: string, minLength: 1, maxLength: 253}
+                    instance: {description: An EtcdInstance in this namespace., type: string, minLength: 1, maxLength: 253}
+                    instanceId: {description: An instance that was created in this namespace. It may have been deleted., type: string, minLength: 1, maxLength: 64}
+                    snapshot: {description: The name of a snapshot of that instance., type: string, minLength: 1, maxLength: 128}
+                hibernate: {description: "True stops all members and keeps their data, and false starts them again.", type: boolean}
                 deletionPolicy:
                   description: Whether the instance is deleted with this resource. Its backups stay either way.
                   type: string
@@ -60,8 +153,10 @@ spec:
                 instanceId: {type: string}
                 phase: {type: string}
                 endpoint: {type: string}
+                address: {description: The URL of the Service that is named after this resource., type: string}
                 version: {type: string}
                 observedGeneration: {type: integer}
+                lastHeartbeatTime: {description: cetcd writes the status at least once a minute., type: string, format: date-time}
                 conditions:
                   type: array
                   items:

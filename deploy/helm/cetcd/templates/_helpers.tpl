@@ -49,6 +49,9 @@ replace_after = {{ .Values.replaceAfter | quote }}
 control_namespace = {{ .Release.Namespace | quote }}
 labelled_clients = {{ .Values.labelledClients }}
 custom_resources = {{ .Values.customResources }}
+{{- with .Values.resourceNamespaces }}
+resource_namespaces = {{ toStrings . | toJson }}
+{{- end }}
 {{- if .Values.monitoring.enabled }}
 metrics_namespace = {{ .Values.monitoring.namespace | quote }}
 {{- end }}

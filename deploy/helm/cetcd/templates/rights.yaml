@@ -23,7 +23,8 @@ rules:
   - {apiGroups: [policy], resources: [poddisruptionbudgets], verbs: *all}
   - {apiGroups: [networking.k8s.io], resources: [networkpolicies], verbs: *all}
   {{- if $.Values.customResources }}
-  - {apiGroups: [cetcd.io], resources: [etcdinstances, etcdinstances/status], verbs: [list, patch]}
+  {{- include "cetcd.resourceRules" . | nindent 2 }}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
   {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
@@ -31,6 +32,43 @@ kind: RoleBinding
 metadata: {name: {{ $name }}, namespace: {{ . }}}
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
 subjects: [{{ $subject }}]
+{{- end }}
+{{- if .Values.customResources }}
+{{- range .Values.resourceNamespaces | default list | uniq }}
+{{- if not (has . (include "cetcd.namespaces" $ | fromJsonArray)) }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: Role
+metadata: {name: {{ $name }}, namespace: {{ quote . }}}
+rules:
+  {{- include "cetcd.resourceRules" . | nindent 2 }}
+  - {apiGroups: [""], resources: [secrets, services], verbs: [get, create, patch]}
+  - {apiGroups: [""], resources: [events], verbs: [create]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: RoleBinding
+metadata: {name: {{ $name }}, namespace: {{ quote . }}}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: Role, name: {{ $name }}}
+subjects: [{{ $subject }}]
+{{- end }}
+{{- end }}
+{{- if kindIs "bool" .Values.clusterWideResources | ternary .Values.clusterWideResources .Values.readNodes }}
+---
+# A Role is deleted with its namespace, possibly before cetcd has removed its finalizer from the resources there.
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata: {name: {{ $name }}-resources}
+rules:
+  {{- include "cetcd.resourceRules" . | nindent 2 }}
+  - {apiGroups: [cetcd.io], resources: [etcdinstances], verbs: [watch]}
+  - {apiGroups: [""], resources: [namespaces], verbs: [get]}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRoleBinding
+metadata: {name: {{ $name }}-resources}
+roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: {{ $name }}-resources}
+subjects: [{{ $subject }}]
+{{- end }}
 {{- end }}
 {{- if .Values.readNodes }}
 ---
@@ -69,4 +107,8 @@ spec:
   validationActions: [Deny]
   matchResources:
     namespaceSelector: {matchExpressions: [{key: kubernetes.io/metadata.name, operator: In, values: {{ include "cetcd.namespaces" . }}}]}
+{{- end }}
+{{- define "cetcd.resourceRules" -}}
+- {apiGroups: [cetcd.io], resources: [etcdinstances, etcdbackups], verbs: [list, patch]}
+- {apiGroups: [cetcd.io], resources: [etcdinstances/status, etcdbackups/status], verbs: [patch]}
 {{- end }}

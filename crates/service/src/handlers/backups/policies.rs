@@ -24,7 +24,7 @@ use zeroize::Zeroizing;
 
 use crate::{
     Context, Handler, Service,
-    changes::commit::store_error,
+    changes::{commit::store_error, ownership::require_policy_owner},
     handlers::{
         instances::parameters::{backup, check_bucket},
         lookup::{being_deleted, well_formed},
@@ -86,6 +86,7 @@ impl Handler<ModifyEtcdSnapshotPolicy> for Service {
             let mut policy = present.clone();
             policy.set_settings(id, merged(&present.settings, &wanted));
             authorize_retention(context, id, present, &policy)?;
+            require_policy_owner(context, instance, present, Some(&policy))?;
             let mut changes = Vec::new();
             if policy != *present {
                 changes.push(records::put_policy(id, &policy));
@@ -124,6 +125,7 @@ impl Handler<ModifyEtcdSnapshotRetention> for Service {
                 *field = wanted.and_then(|wanted| u32::try_from(wanted).ok()).unwrap_or(*field);
             }
             authorize_retention(context, &instance.id, present, &policy)?;
+            require_policy_owner(context, instance, present, Some(&policy))?;
             Ok(if policy == *present { Vec::new() } else { vec![records::put_policy(&instance.id, &policy)] })
         })
         .await?;
@@ -140,7 +142,7 @@ impl Handler<DeleteEtcdSnapshotPolicy> for Service {
         let name = &request.snapshot_policy_name;
         self.change_policy(context, &request.instance_id, name, |instance, present| {
             let id = &instance.id;
-            present.ok_or_else(|| not_found(id, name))?;
+            require_policy_owner(context, instance, present.ok_or_else(|| not_found(id, name))?, None)?;
             Ok(vec![Op::delete(records::policy_key(id, name)), Op::delete(records::policy_password_key(id, name))])
         })
         .await?;

@@ -40,6 +40,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
     ) -> Result<RestoreEtcdSnapshotResponse, Error> {
         let source =
             InstanceId::parse(&request.instance_id).ok_or_else(|| Error::instance_not_found(&request.instance_id))?;
+        self.require_same_namespace(context, &source)?;
         if request.new_instance.is_some() {
             // The copy gets a new ID, so no statement about the source will apply to it.
             context.require_effect(Effect::COPIES_DATA, &context.instance(source.as_str()))?;

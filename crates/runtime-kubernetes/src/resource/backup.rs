@@ -1,0 +1,143 @@
+//! Reconciles one `EtcdBackup`: requests its snapshot exactly once, and reports the snapshot's state.
+//!
+//! The snapshot's name follows from the resource's UID, so a request that was accepted just before a crash is found again.
+//! The request is then recorded on the resource, so a snapshot that fails or is deleted is never requested again.
+
+use cetcd_core::{
+    InstanceId,
+    backup::{Snapshot, SnapshotState},
+};
+use serde_json::json;
+
+use super::{
+    Error, Round, events,
+    requests::Source,
+    schema::{BackupPhase, BackupStatus, EtcdBackup},
+    status::{self, Conditions, NOT_SERVED, READY},
+};
+
+/// Annotation: `INSTANCE-ID/SNAPSHOT`. Unlike the status, it survives a backup and restore of the resource.
+const SNAPSHOT: &str = "cetcd.io/snapshot";
+/// How much of the resource's name and of its UID a snapshot's name has.
+const NAME_LENGTH: usize = 100;
+const UID_LENGTH: usize = 8;
+
+fn name_prefix(resource: &EtcdBackup) -> String {
+    resource.name().chars().take(NAME_LENGTH).chain(['-']).collect()
+}
+
+/// The snapshot that was requested for the resource.
+pub fn source(resource: &EtcdBackup) -> Option<Source> {
+    // A manifest that was copied under another name has the annotation too, but must get a snapshot of its own.
+    let is_own = |name: &str| name.strip_prefix(&name_prefix(resource)).is_some_and(|uid| uid.len() == UID_LENGTH);
+    let annotated =
+        resource.annotation(SNAPSHOT).and_then(|text| text.split_once('/')).filter(|(_, name)| is_own(name));
+    let (id, name) = resource.status.instance_id.as_deref().zip(resource.status.snapshot.as_deref()).or(annotated)?;
+    Some(Source { instance_id: id.to_owned(), snapshot: name.to_owned() })
+}
+
+pub async fn reconcile(round: Round<'_>, resource: &EtcdBackup) -> Result<(), Error> {
+    let (before, namespace) = (&resource.status, resource.namespace());
+    let is_served = round.serves(namespace);
+    // Another installation may serve the namespace and have written the status.
+    let is_foreign = !is_served && status::ready(&before.conditions).is_some_and(|ready| ready.reason != NOT_SERVED);
+    if resource.is_terminating() || is_foreign {
+        return Ok(());
+    }
+    let source = match source(resource) {
+        _ if !is_served => Err(Error::NotServed(namespace.to_owned())),
+        Some(source) => Ok(source),
+        None => request(round, resource).await,
+    };
+    let (now, generation) = (round.kubernetes.0.clock.now(), resource.metadata.generation);
+    let conditions = Conditions { before: &before.conditions, generation, now };
+    let status = match source {
+        Ok(source) => {
+            let id = InstanceId::parse(&source.instance_id);
+            let snapshot = id.and_then(|id| round.api.snapshot(namespace, &id, &source.snapshot));
+            status_of(before, source, snapshot.as_deref(), &conditions)
+        }
+        Err(error) => BackupStatus {
+            conditions: vec![conditions.make(READY, false, status::reason(&error), &error.to_string())],
+            ..BackupStatus::default()
+        },
+    };
+    if status != *before {
+        round.client.patch_status(resource, &status).await?;
+        events::publish_readiness(round, resource, &before.conditions, &status.conditions).await;
+    }
+    Ok(())
+}
+
+async fn request(round: Round<'_>, resource: &EtcdBackup) -> Result<Source, Error> {
+    let (namespace, name) = (resource.namespace(), &resource.spec.instance);
+    let owner = format!("{namespace}/{name}");
+    let missing = || Error::Missing { field: "instance", missing: format!("the instance {name}") };
+    let id = &round.instances_of(&owner).next().ok_or_else(missing)?.id;
+    let snapshot: String = name_prefix(resource).chars().chain(resource.uid().chars().take(UID_LENGTH)).collect();
+    if round.api.snapshot(namespace, id, &snapshot).is_none() {
+        round.change(&owner, "CreateEtcdSnapshot", json!({ "InstanceId": id, "SnapshotName": snapshot })).await?;
+    }
+    round.client.patch_metadata(resource, json!({ "annotations": { SNAPSHOT: format!("{id}/{snapshot}") } })).await?;
+    Ok(Source { instance_id: id.to_string(), snapshot })
+}
+
+fn status_of(
+    before: &BackupStatus,
+    source: Source,
+    snapshot: Option<&Snapshot>,
+    conditions: &Conditions<'_>,
+) -> BackupStatus {
+    let snapshot = snapshot.filter(|snapshot| !snapshot.deleting);
+    let (phase, message) = match snapshot {
+        // The record of a failed snapshot is not kept for ever.
+        None if before.phase == BackupPhase::Failed => return before.clone(),
+        None => (BackupPhase::Missing, "The snapshot was deleted, or the metadata store has no record of it."),
+        Some(one) if one.is_open() => (BackupPhase::Running, one.message.as_str()),
+        Some(one) if one.state == SnapshotState::Failed => (BackupPhase::Failed, one.message.as_str()),
+        Some(one) if one.is_missing() => (BackupPhase::Missing, "The snapshot was not found in the backup storage."),
+        Some(one) if !one.is_good() => (BackupPhase::Failed, "The snapshot failed its restore test."),
+        Some(_) => (BackupPhase::Completed, ""),
+    };
+    let reason = if phase == BackupPhase::Running { "Progressing".to_owned() } else { format!("{phase:?}") };
+    let contents = snapshot.and_then(|snapshot| snapshot.contents.as_ref());
+    let ended_at = snapshot.filter(|snapshot| !snapshot.is_open()).and_then(|snapshot| snapshot.ended_at);
+    BackupStatus {
+        phase,
+        instance_id: Some(source.instance_id),
+        snapshot: Some(source.snapshot),
+        revision: contents.map(|contents| contents.revision),
+        size_bytes: contents.map(|contents| contents.bytes),
+        completion_time: ended_at.map(|at| at.strftime("%Y-%m-%dT%H:%M:%SZ").to_string()),
+        conditions: vec![conditions.make(READY, phase == BackupPhase::Completed, &reason, message)],
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use jiff::Timestamp;
+
+    use super::*;
+
+    fn restored(name: &str) -> EtcdBackup {
+        let metadata = json!({ "name": name, "annotations": { SNAPSHOT: "etcd-abcd1234/monday-0a1b2c3d" } });
+        serde_json::from_value(json!({ "metadata": metadata, "spec": { "instance": "orders" } })).expect("a resource")
+    }
+
+    #[test]
+    fn a_restored_resource_keeps_its_snapshot_and_a_copy_does_not() {
+        assert_eq!(source(&restored("monday")).map(|source| source.snapshot).as_deref(), Some("monday-0a1b2c3d"));
+        assert!(source(&restored("tuesday")).is_none());
+    }
+
+    #[test]
+    fn a_deleted_snapshot_is_missing_unless_it_had_failed() {
+        let conditions = Conditions { before: &[], generation: None, now: Timestamp::UNIX_EPOCH };
+        for (phase, expected) in
+            [(BackupPhase::Completed, BackupPhase::Missing), (BackupPhase::Failed, BackupPhase::Failed)]
+        {
+            let (before, source) = (BackupStatus { phase, ..Default::default() }, source(&restored("monday")));
+            assert_eq!(status_of(&before, source.expect("annotated"), None, &conditions).phase, expected);
+        }
+    }
+}

@@ -1,0 +1,169 @@
+//! The connection Secret and the Service of an `EtcdInstance`. Both are in the resource's namespace and are deleted with it.
+
+use std::{collections::BTreeMap, time::Duration};
+
+use cetcd_core::{Instance, InstanceId};
+use k8s_openapi::{
+    ByteString,
+    api::core::v1::{Secret, Service, ServicePort, ServiceSpec},
+    apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference},
+};
+use serde_json::json;
+use tokio::time::Instant;
+
+use super::{
+    Error,
+    client::Builtin,
+    instance::Reconciler,
+    schema::{EtcdInstance, Kind},
+    text,
+};
+use crate::{manifests::CLIENT_PORT, object::texts};
+
+/// Annotation: the name of the resource that an object was created for. A restore from a backup drops owner references.
+const RESOURCE: &str = "cetcd.io/resource";
+/// How often an object that was in order is read again.
+const RECHECK: Duration = Duration::from_secs(10);
+
+#[derive(Default)]
+pub struct Memory {
+    /// When the Secret was last in order, and its data.
+    secret: Option<(Instant, BTreeMap<String, String>)>,
+    /// When the Service was last in order.
+    service: Option<Instant>,
+}
+
+/// The text under `key` in a Secret.
+pub fn entry<'a>(secret: &'a Secret, key: &str) -> Option<&'a str> {
+    str::from_utf8(&secret.data.as_ref()?.get(key)?.0).ok()
+}
+
+/// The instance that a connection Secret points at.
+fn instance_of(secret: &Secret) -> Option<InstanceId> {
+    InstanceId::parse(entry(secret, "endpoint")?.strip_prefix("https://")?.split_once('.')?.0)
+}
+
+fn refers_to(owner: &OwnerReference, resource: &EtcdInstance) -> bool {
+    let kind = Kind::EtcdInstance.resource();
+    owner.api_version == kind.api_version && owner.kind == kind.kind && owner.name == resource.name()
+}
+
+/// Whether cetcd created the object for a resource of this name.
+fn is_ours(metadata: &ObjectMeta, resource: &EtcdInstance) -> bool {
+    metadata.owner_references.iter().flatten().any(|owner| refers_to(owner, resource))
+        || metadata.annotations.as_ref().and_then(|all| all.get(RESOURCE)).is_some_and(|name| name == resource.name())
+}
+
+/// The host name of the instance's own Service, without the cluster domain.
+fn host(instance: &Instance) -> String {
+    let namespace = instance.spec.hosting.kubernetes().map_or("", |on| on.namespace.as_str());
+    format!("{}.{namespace}.svc", instance.id)
+}
+
+impl Reconciler<'_> {
+    fn secret_name(self) -> String {
+        format!("{}-connection", self.resource.name())
+    }
+
+    /// The ID of the instance that an existing connection Secret points at.
+    pub async fn instance_in_secret(self) -> Result<Option<String>, Error> {
+        let secret = self.round.client.get::<Secret>(self.resource.namespace(), &self.secret_name()).await?;
+        Ok(secret.as_ref().and_then(instance_of).map(|id| id.to_string()))
+    }
+
+    /// Keeps the Secret current, including during a rotation. Pods wait for the Secret, so it is not created before the
+    /// instance has served.
+    pub async fn keep_secret(self, instance: &Instance, has_served: bool, memory: &mut Memory) -> Result<(), Error> {
+        // The Secret follows every renewal, so it says nothing about the copies that users have.
+        let parameters = json!({ "InstanceId": instance.id, "Temporary": true });
+        let response = self.call("DescribeEtcdCredentials", parameters).await?;
+        let (pair, endpoint) = (&response["Credentials"][0], format!("https://{}:{CLIENT_PORT}", host(instance)));
+        let data = texts([
+            ("endpoint", &endpoint),
+            ("ca.crt", text(&pair["CACert"])),
+            ("tls.crt", text(&pair["Cert"])),
+            ("tls.key", text(&pair["Key"])),
+        ]);
+        if memory.secret.as_ref().is_some_and(|(at, written)| at.elapsed() < RECHECK && *written == data) {
+            return Ok(());
+        }
+        let name = self.secret_name();
+        let found = self.round.client.get::<Secret>(self.resource.namespace(), &name).await?;
+        // A restored Secret of an earlier release has neither an owner nor the annotation.
+        let is_foreign = |found: &Secret| {
+            !is_ours(&found.metadata, self.resource) && instance_of(found).as_ref() != Some(&instance.id)
+        };
+        if found.as_ref().is_some_and(is_foreign) {
+            return Err(Error::Foreign { kind: "Secret", name });
+        }
+        if !has_served || pair.is_null() {
+            return Ok(());
+        }
+        let is_same = |found: &Secret| data.iter().all(|(key, value)| entry(found, key) == Some(value));
+        let bytes = data.iter().map(|(key, value)| (key.clone(), ByteString(value.clone().into_bytes())));
+        let wanted = Secret { data: Some(bytes.collect()), ..Default::default() };
+        self.keep(name, wanted, found, is_same).await?;
+        memory.secret = Some((Instant::now(), data));
+        Ok(())
+    }
+
+    /// Keeps a DNS alias of the instance's Service, and returns its URL. A selector cannot reach pods in another namespace.
+    pub async fn keep_service(self, instance: &Instance, memory: &mut Memory) -> Result<String, Error> {
+        let (name, namespace) = (self.resource.name(), self.resource.namespace());
+        if memory.service.is_none_or(|at| at.elapsed() >= RECHECK) {
+            let found = self.round.client.get::<Service>(namespace, name).await?;
+            if found.as_ref().is_some_and(|found| !is_ours(&found.metadata, self.resource)) {
+                return Err(Error::Foreign { kind: "Service", name: name.to_owned() });
+            }
+            let target = format!("{}.{}", host(instance), self.round.kubernetes.0.options.cluster_domain);
+            let port = ServicePort { name: Some("client".to_owned()), port: CLIENT_PORT.into(), ..Default::default() };
+            let spec = ServiceSpec {
+                type_: Some("ExternalName".to_owned()),
+                external_name: Some(target.clone()),
+                ports: Some(vec![port]),
+                ..Default::default()
+            };
+            let is_same =
+                |found: &Service| found.spec.as_ref().is_some_and(|spec| spec.external_name.as_ref() == Some(&target));
+            self.keep(name.to_owned(), Service { spec: Some(spec), ..Default::default() }, found, is_same).await?;
+            memory.service = Some(Instant::now());
+        }
+        Ok(format!("https://{name}.{namespace}.svc:{CLIENT_PORT}"))
+    }
+
+    /// Creates or updates an object. Either request fails if the object has changed since `found` was read, so an object
+    /// that somebody else creates in between is never overwritten.
+    async fn keep<K: Builtin>(
+        self,
+        name: String,
+        mut wanted: K,
+        found: Option<K>,
+        is_same: impl Fn(&K) -> bool,
+    ) -> Result<(), Error> {
+        let Self { round, resource } = self;
+        let mut owners = found.as_ref().and_then(|found| found.meta().owner_references.clone()).unwrap_or_default();
+        if owners.iter().any(|owner| owner.uid == resource.uid()) && found.as_ref().is_some_and(is_same) {
+            return Ok(());
+        }
+        let kind = Kind::EtcdInstance.resource();
+        owners.retain(|owner| !refers_to(owner, resource));
+        owners.push(OwnerReference {
+            api_version: kind.api_version,
+            kind: kind.kind,
+            name: resource.name().to_owned(),
+            uid: resource.uid().to_owned(),
+            ..Default::default()
+        });
+        *wanted.meta_mut() = ObjectMeta {
+            name: Some(name),
+            annotations: Some(texts([(RESOURCE, resource.name())])),
+            owner_references: Some(owners),
+            resource_version: found.as_ref().and_then(|found| found.meta().resource_version.clone()),
+            ..Default::default()
+        };
+        match found {
+            Some(_) => Ok(round.client.merge(resource.namespace(), &wanted).await?),
+            None => Ok(round.client.create(resource.namespace(), &wanted).await?),
+        }
+    }
+}

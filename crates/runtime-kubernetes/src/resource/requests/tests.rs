@@ -1,0 +1,186 @@
+#![allow(clippy::unwrap_used)]
+
+use cetcd_api::Input;
+use cetcd_core::{
+    InstanceId,
+    instance::{AutoCompaction, BackupSettings, CompactionMode, Resources, Spec},
+    network::Networks,
+};
+use jiff::Timestamp;
+
+use super::*;
+
+fn resource(namespace: &str, mut spec: Value) -> EtcdInstance {
+    spec["version"] = "v3.6.17".into();
+    serde_json::from_value(json!({ "metadata": { "namespace": namespace, "name": "orders" }, "spec": spec })).unwrap()
+}
+
+fn instance() -> Instance {
+    Instance {
+        id: InstanceId::parse("etcd-abcd1234").unwrap(),
+        account: String::new(),
+        region: String::new(),
+        created_at: Timestamp::UNIX_EPOCH,
+        generation: 1,
+        spec: Spec::new(EtcdVersion::new(3, 6, 17)),
+    }
+}
+
+fn policy() -> Policy {
+    Policy::new(DEFAULT_POLICY.to_owned(), BackupSettings::default(), Timestamp::UNIX_EPOCH)
+}
+
+/// The networks `vpc-one` and `vpc-two` in namespaces of those names, and the resource namespace `shop`.
+fn options() -> Options {
+    let vpc = |name: &str| {
+        let subnets = json!([{ "id": format!("subnet-{name}"), "zone": 1 }]);
+        let vpc =
+            json!({ "id": format!("vpc-{name}"), "runtime": "kubernetes", "namespace": name, "subnets": subnets });
+        serde_json::from_value(vpc).unwrap()
+    };
+    Options {
+        networks: Networks(vec![vpc("one"), vpc("two")]),
+        resource_namespaces: ["shop".to_owned()].into(),
+        cluster_domain: "cluster.local".to_owned(),
+        ..Options::default()
+    }
+}
+
+fn every_field() -> Value {
+    json!({
+        "size": 3, "diskSizeGB": 30, "subnetIds": ["subnet-one"], "resources": { "cpu": 2, "memoryGiB": 4 },
+        "compaction": { "mode": "periodic", "retention": "1h" },
+        "tuning": {
+            "maxRequestBytes": 2048, "maxTxnOps": 500, "snapshotCount": 5000, "heartbeatIntervalMs": 200,
+            "electionTimeoutMs": 2000, "leaseCheckpoints": false,
+        },
+        "auth": { "enabled": true, "rootPasswordSecret": { "name": "root", "key": "password" } },
+        "backup": { "intervalSeconds": 600, "keepLast": 3, "keepHourly": 1, "keepDaily": 7, "keepWeekly": 4 },
+        "maintenanceWindow": "02:00-05:00",
+    })
+}
+
+/// Fails unless the API's declaration accepts the request.
+fn checked(request: Request) -> Request {
+    let (action, body) = (cetcd_api::find(request.action).unwrap(), request.parameters.to_string());
+    cetcd_api::normalise(action, Input::Json(body.as_bytes())).unwrap();
+    request
+}
+
+fn requests(spec: Value, instance: &Instance, policy: Option<&Policy>, new_password: Option<&str>) -> Vec<Request> {
+    let current = Current { instance, policy, new_password };
+    changes(&resource("shop", spec).spec, current).into_iter().map(checked).collect()
+}
+
+fn actions(requests: &[Request]) -> Vec<(&str, Timing)> {
+    requests.iter().map(|request| (request.action, request.timing)).collect()
+}
+
+#[test]
+fn every_field_becomes_a_valid_request() {
+    let all = requests(every_field(), &instance(), Some(&policy()), Some("secret"));
+    let expected = [
+        ("ModifyEtcdSettings", Timing::Any),
+        ("ModifyEtcdSnapshotRetention", Timing::Any),
+        ("ModifyEtcdAttribute", Timing::Idle),
+        ("ModifyEtcdAttribute", Timing::Idle),
+        ("ModifyEtcdSettings", Timing::Idle),
+        ("ModifyEtcdConfiguration", Timing::Idle),
+        ("ModifyEtcdSettings", Timing::Idle),
+        ("ResizeEtcdInstance", Timing::Idle),
+    ];
+    assert_eq!(actions(&all), expected);
+    // The resize is a task of its own.
+    assert_eq!(all[5].parameters["InstanceConfig"], json!({ "Cpu": 2, "Mem": 4, "Size": 1 }));
+}
+
+#[test]
+fn nothing_is_requested_once_every_field_matches_or_is_absent() {
+    let (mut instance, mut policy) = (instance(), policy());
+    instance.spec.meta.window = Some(OwnWindow::parse("02:00-05:00").unwrap());
+    let has = &mut instance.spec.cluster;
+    (has.size, has.disk_size_gb, has.subnet_ids) = (3, 30, vec!["subnet-one".to_owned()]);
+    has.resources = Some(Resources { cpu: 2, memory_gib: 4 });
+    has.auto_compaction = Some(AutoCompaction { mode: CompactionMode::Periodic, retention: "1h".to_owned() });
+    has.tuning = cetcd_core::tuning::Tuning {
+        max_request_bytes: Some(2048),
+        max_txn_ops: Some(500),
+        snapshot_count: Some(5000),
+        heartbeat_interval: Some(200),
+        election_timeout: Some(2000),
+        lease_checkpoints: Some(false),
+    };
+    has.auth.enabled = Some(true);
+    (policy.settings.interval_seconds, policy.settings.max_count) = (600, 3);
+    policy.tiers = cetcd_core::backup::Tiers { hourly: 1, daily: 7, weekly: 4 };
+    for spec in [every_field(), json!({})] {
+        assert_eq!(actions(&requests(spec, &instance, Some(&policy), None)), []);
+    }
+
+    let off = json!({ "auth": { "enabled": false }, "compaction": { "mode": "none" }, "backup": { "keepLast": 9 } });
+    let expected = [
+        ("ModifyEtcdSnapshotPolicy", Timing::Any),
+        ("DisableEtcdAuth", Timing::Idle),
+        ("ModifyEtcdConfiguration", Timing::Idle),
+    ];
+    assert_eq!(actions(&requests(off, &instance, Some(&policy), None)), expected);
+}
+
+#[test]
+fn values_equal_to_the_defaults_restart_nothing() {
+    let spec =
+        json!({ "tuning": { "maxTxnOps": 128 }, "compaction": { "mode": "none" }, "auth": { "enabled": false } });
+    assert_eq!(actions(&requests(spec, &instance(), None, None)), []);
+}
+
+#[test]
+fn a_smaller_disk_is_requested_during_a_task() {
+    let all = requests(json!({ "diskSizeGB": 10 }), &instance(), None, None);
+    assert_eq!(actions(&all), [("ModifyEtcdSettings", Timing::Any)]);
+}
+
+#[test]
+fn a_deleted_backup_policy_is_created_again() {
+    let all = requests(json!({ "backup": { "keepDaily": 7 } }), &instance(), None, None);
+    assert_eq!(actions(&all), [("CreateEtcdSnapshotPolicy", Timing::Idle)]);
+}
+
+#[test]
+fn a_resource_owns_exactly_the_fields_that_it_sets() {
+    let owned = |spec| owned_fields(&resource("shop", spec).spec);
+    assert_eq!(owned(every_field()).len() + Field::ALWAYS.len(), Field::ALL.len());
+    assert_eq!(owned(json!({ "size": 3, "tuning": { "maxTxnOps": 9 } })), [Field::MaxTxnOps].into());
+}
+
+#[test]
+fn only_resource_namespaces_may_use_other_networks() {
+    let chosen = |namespace, vpc: Option<&str>| {
+        network(&resource(namespace, json!({ "vpcId": vpc })), &options()).ok().map(|vpc| vpc.id.clone())
+    };
+    assert_eq!(chosen("shop", None).unwrap(), "vpc-one");
+    assert_eq!(chosen("shop", Some("vpc-two")).unwrap(), "vpc-two");
+    assert_eq!(chosen("two", None).unwrap(), "vpc-two");
+    assert_eq!(chosen("two", Some("vpc-one")), None);
+}
+
+#[test]
+fn a_new_instance_has_the_names_of_its_service() {
+    let names = "orders,orders.shop,orders.shop.svc,orders.shop.svc.cluster.local";
+    let resource = resource("shop", every_field());
+    let empty = checked(creation(&resource, &options(), None).unwrap());
+    assert_eq!(empty.parameters["AdvancedSettings"]["CustomDomains"], names);
+
+    let source = Source { instance_id: "etcd-abcd1234".to_owned(), snapshot: "monday".to_owned() };
+    let restored = checked(creation(&resource, &options(), Some(&source)).unwrap());
+    assert_eq!(restored.action, "RestoreEtcdSnapshot");
+    assert_eq!(restored.parameters["NewInstance"]["CustomDomains"], names);
+}
+
+#[test]
+fn service_names_are_added_to_those_of_api_users() {
+    let (mut instance, names) = (instance(), ["orders".to_owned()]);
+    instance.spec.cluster.custom_domains = vec!["etcd.example.com".to_owned()];
+    assert_eq!(checked(add_names(&instance, &names).unwrap()).parameters["CustomDomains"], "etcd.example.com,orders");
+    instance.spec.cluster.custom_domains.push("orders".to_owned());
+    assert!(add_names(&instance, &names).is_none());
+}

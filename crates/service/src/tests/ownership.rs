@@ -1,0 +1,85 @@
+//! What an `EtcdInstance` resource owns, and which snapshots it may use.
+
+use cetcd_api::{
+    actions::{
+        DeleteEtcdSnapshotPolicy, DeleteEtcdSnapshotPolicyRequest, ModifyEtcdSettings, ModifyEtcdSettingsRequest,
+        RestoreEtcdSnapshot, RestoreEtcdSnapshotRequest,
+    },
+    structures::EtcdRestoreTarget,
+};
+use cetcd_core::{
+    backup::{DEFAULT_POLICY, Outline, Policy},
+    instance::BackupSettings,
+    owner::{Field, Owner},
+};
+
+use super::{restore::backed_up, *};
+
+fn resource(name: &str) -> Context {
+    Context { secret_id: format!("EtcdInstance/{name}").into(), ..context() }
+}
+
+async fn own(bench: &Bench, id: &InstanceId, fields: &[Field], released: bool) {
+    let owner = Owner { name: "shop/orders".to_owned(), released, fields: fields.iter().copied().collect() };
+    bench.service.set_owner(&bench.instance(id).await, owner, at(0)).await.unwrap();
+}
+
+#[tokio::test]
+async fn only_the_resource_changes_an_owned_field() {
+    let (bench, id) = settled().await;
+    let window = |text: &str| ModifyEtcdSettingsRequest {
+        instance_id: id.to_string(),
+        maintenance_window: Some(text.to_owned()),
+        ..Default::default()
+    };
+    own(&bench, &id, &[], false).await;
+    bench.ask::<ModifyEtcdSettings>(window("01:00-02:00")).await.unwrap();
+
+    own(&bench, &id, &[Field::MaintenanceWindow], false).await;
+    let message = refusal(bench.ask::<ModifyEtcdSettings>(window("02:00-03:00")).await, Code::OperationDenied);
+    assert!(message.contains("shop/orders") && message.contains("spec.maintenanceWindow"), "{message}");
+    bench.ask_as::<ModifyEtcdSettings>(&resource("shop/orders"), window("02:00-03:00")).await.unwrap();
+
+    own(&bench, &id, &[Field::MaintenanceWindow], true).await;
+    bench.ask::<ModifyEtcdSettings>(window("03:00-04:00")).await.unwrap();
+}
+
+#[tokio::test]
+async fn an_owned_backup_policy_cannot_be_deleted() {
+    let (bench, id) = settled().await;
+    let policy = Policy::new(DEFAULT_POLICY.to_owned(), BackupSettings::default(), at(0));
+    bench.write(Txn::new().then(records::put_policy(&id, &policy))).await;
+    own(&bench, &id, &[Field::BackupInterval], false).await;
+    let request = DeleteEtcdSnapshotPolicyRequest { instance_id: id.to_string(), snapshot_policy_name: policy.name };
+    let message = refusal(bench.ask::<DeleteEtcdSnapshotPolicy>(request).await, Code::OperationDenied);
+    assert!(message.contains("spec.backup.intervalSeconds"), "{message}");
+}
+
+#[tokio::test]
+async fn a_resource_restores_only_snapshots_of_its_namespace() {
+    let (bench, id, snapshot) = backed_up().await;
+    let request = || RestoreEtcdSnapshotRequest {
+        instance_id: id.to_string(),
+        snapshot_name: "s".to_owned(),
+        new_instance: Some(EtcdRestoreTarget { name: "copy".to_owned(), ..Default::default() }),
+        ..Default::default()
+    };
+    let (neighbour, stranger) = (resource("shop/copy"), resource("blog/copy"));
+    refusal(bench.ask_as::<RestoreEtcdSnapshot>(&neighbour, request()).await, Code::ResourceNotFound);
+
+    own(&bench, &id, &[], false).await;
+    let outline = Some(Box::new(Outline::of(&bench.instance(&id).await.spec)));
+    for is_deleted in [false, true] {
+        if is_deleted {
+            let txn =
+                Txn::new().then(records::put_snapshot(&Snapshot { outline: outline.clone(), ..snapshot.clone() }));
+            bench.write(txn.delete(records::instance_key(&id)).delete(records::status_key(&id))).await;
+        }
+        refusal(bench.ask_as::<RestoreEtcdSnapshot>(&stranger, request()).await, Code::ResourceNotFound);
+        assert!(bench.service.snapshot_in("blog", &id, "s").is_none());
+        assert!(bench.service.snapshot_in("shop", &id, "s").is_some());
+        let copy = bench.ask_as::<RestoreEtcdSnapshot>(&neighbour, request()).await.unwrap().instance_id;
+        let copy = bench.instance(&InstanceId::parse(&copy).unwrap()).await;
+        assert_eq!(copy.spec.meta.owner.unwrap().name, "shop/copy");
+    }
+}
