@@ -17,12 +17,13 @@ import type {
   EtcdBackup,
   EtcdBackupPolicy,
   EtcdBackupSettings,
-  EtcdCertificate,
+  EtcdCa, EtcdCaInput, EtcdCertificate,
   EtcdCondition,
   EtcdCredential,
   EtcdDeletedInstance,
   EtcdEvent,
   EtcdHealthSummary,
+  EtcdImport,
   EtcdKey,
   EtcdLease,
   EtcdMemberState,
@@ -194,6 +195,7 @@ export interface CreateEtcdInstanceRequest {
   DiskSize?: number | null
   DeletionProtection?: boolean | null
   AllowedNetworks?: string[] | null
+  ClientCa?: EtcdCaInput | null
   DryRun?: boolean | null
 }
 
@@ -297,6 +299,7 @@ export interface DeleteAccessKeyResponse {
 
 export interface DeleteEtcdInstanceRequest {
   InstanceId: string
+  DiscardData?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -461,6 +464,8 @@ export interface DescribeEtcdCertificatesRequest {
 
 export interface DescribeEtcdCertificatesResponse {
   Certificates?: EtcdCertificate[] | null
+  ClientCa?: EtcdCa | null
+  RequestedCaFingerprint?: string | null
   RequestId: string
 }
 
@@ -558,6 +563,9 @@ export interface DescribeEtcdHealthResponse {
   StaleSince?: string | null
   DataLost: boolean
   SharedHosts?: EtcdSharedHost[] | null
+  Hibernation?: string | null
+  FinalBackup?: string | null
+  FinalBackupComplete?: boolean | null
   RequestId: string
 }
 
@@ -993,6 +1001,21 @@ export interface IssueEtcdCertificateResponse {
   RequestId: string
 }
 
+export interface ImportEtcdSnapshotRequest {
+  NewInstance: EtcdRestoreTarget
+  FileSize?: number | null
+  FileStart?: string | null
+  DryRun?: boolean | null
+}
+
+export interface ImportEtcdSnapshotResponse {
+  UploadPath?: string | null
+  UploadTicket?: string | null
+  InstanceId?: string | null
+  Imported?: EtcdImport | null
+  RequestId: string
+}
+
 export interface ListAccessKeysRequest {
   TargetUin?: number | null
 }
@@ -1321,6 +1344,8 @@ export interface RotateEtcdCredentialsRequest {
   InstanceId: string
   OverlapSeconds?: number | null
   EndOverlap?: boolean | null
+  ClientCa?: EtcdCaInput | null
+  GeneratedCa?: boolean | null
   DryRun?: boolean | null
 }
 
@@ -1551,6 +1576,7 @@ export interface Actions {
   GetSecurityLastUsed: { request: GetSecurityLastUsedRequest; response: GetSecurityLastUsedResponse }
   GetUser: { request: GetUserRequest; response: GetUserResponse }
   IssueEtcdCertificate: { request: IssueEtcdCertificateRequest; response: IssueEtcdCertificateResponse }
+  ImportEtcdSnapshot: { request: ImportEtcdSnapshotRequest; response: ImportEtcdSnapshotResponse }
   ListAccessKeys: { request: ListAccessKeysRequest; response: ListAccessKeysResponse }
   ListAttachedGroupPolicies: { request: ListAttachedGroupPoliciesRequest; response: ListAttachedGroupPoliciesResponse }
   ListAttachedRolePolicies: { request: ListAttachedRolePoliciesRequest; response: ListAttachedRolePoliciesResponse }

@@ -162,6 +162,20 @@ export interface EtcdBackupSettings {
   CosBucketName?: string | null
 }
 
+export interface EtcdCa {
+  Source: string
+  Subject: string
+  Fingerprint: string
+  ChainFingerprint: string
+  ExpiresAt: string
+}
+
+export interface EtcdCaInput {
+  Certificate: string
+  Key: string
+  Root?: string | null
+}
+
 export interface EtcdCertificate {
   SerialNumber: string
   CommonName: string
@@ -213,6 +227,21 @@ export interface EtcdHealthSummary {
   DatabaseSize?: number | null
   StaleSince?: string | null
   PublicEndpoint?: string | null
+  Hibernation?: string | null
+}
+
+export interface EtcdImport {
+  SnapshotName: string
+  SourceVersion?: string | null
+  EtcdVersion: string
+  Revision: number
+  Size: number
+  Warnings: EtcdImportWarning[]
+}
+
+export interface EtcdImportWarning {
+  Code: string
+  Message: string
 }
 
 export interface EtcdKey {

@@ -107,7 +107,9 @@ macro_rules! for_each_action {
             GetRole,
             GetSecurityLastUsed,
             GetUser,
+            HibernateEtcdInstance,
             IssueEtcdCertificate,
+            ImportEtcdSnapshot,
             ListAccessKeys,
             ListAttachedGroupPolicies,
             ListAttachedRolePolicies,
@@ -149,6 +151,7 @@ macro_rules! for_each_action {
             UpdateUser,
             UpgradeEtcdInstance,
             VerifyEtcdSnapshot,
+            WakeEtcdInstance,
         }
     };
 }

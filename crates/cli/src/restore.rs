@@ -7,12 +7,14 @@ use cetcd_api::{
     actions::{
         DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, RestoreEtcdSnapshotRequest, ScanEtcdBackupsRequest,
     },
-    structures::{EtcdBackup, EtcdRestoreTarget},
+    structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
 use cetcd_core::shell::quote;
 
 use super::{
-    Global, change,
+    Global,
+    ca_files::CaFiles,
+    change,
     client::{Client, Error, filter},
     names,
     output::{Format, inform, say},
@@ -51,9 +53,17 @@ pub struct Restore {
     /// VPC of the new instance [default: the same as the original instance, or the region's first VPC]
     #[arg(long, requires = "new", conflicts_with = "all")]
     vpc: Option<String>,
+    /// On Kubernetes: storage class of the new instance [default: the same as the original instance]
+    #[arg(long, value_name = "NAME", requires = "new", conflicts_with = "all")]
+    storage_class: Option<String>,
+    /// On Kubernetes: pod settings of the new instance, as a JSON object [default: the same as the original instance]
+    #[arg(long, value_name = "JSON", requires = "new", conflicts_with = "all")]
+    pod_settings: Option<String>,
     /// Subnet for the members of the new instance (repeatable). The endpoint uses the first subnet
     #[arg(long = "subnet", requires = "new", conflicts_with = "all")]
     subnets: Vec<String>,
+    #[command(flatten)]
+    client_ca: CaFiles,
     /// Replace the instance's data. Required for an in-place restore of one instance
     #[arg(long, conflicts_with = "new")]
     replace: bool,
@@ -66,6 +76,10 @@ pub struct Restore {
 
 /// Restores, and waits for the result.
 pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
+    let client_ca = wanted.client_ca.read()?;
+    if client_ca.is_some() && wanted.new.is_none() {
+        bail!("a CA can be chosen only with --new. To change the CA of an instance, use `cetcd credentials rotate`");
+    }
     let Some(id) = &wanted.id else { return all::run(global, &wanted.wait) };
     if wanted.new.is_none() && !wanted.replace {
         bail!(
@@ -95,7 +109,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             inform!("{id}: the newest good snapshot is {name}");
         }
         let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
-        let restored = here.call(&request(wanted, id, &name))?.instance_id.clone();
+        let restored = here.call(&request(wanted, id, &name, client_ca.clone()))?.instance_id.clone();
         let outcome = change::wait_with_bar(there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {
             if let Some(transfer) = &backup_overview(there, &restored)?.restoring {
                 show(bar, transfer.transferred_bytes, transfer.expected_bytes);
@@ -108,7 +122,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
                 inform!("{error:#}\n{id}: trying an older snapshot");
                 if wanted.new.is_some() {
                     // This command created it a moment ago, and it never got any data.
-                    there.confirmed().call(&DeleteEtcdInstanceRequest { instance_id: restored })?;
+                    there.confirmed().call(&DeleteEtcdInstanceRequest { instance_id: restored, discard_data: None })?;
                 }
                 tried.push(name);
             }
@@ -117,15 +131,18 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     }
 }
 
-fn request(wanted: &Restore, id: &str, name: &str) -> RestoreEtcdSnapshotRequest {
+fn request(wanted: &Restore, id: &str, name: &str, client_ca: Option<EtcdCaInput>) -> RestoreEtcdSnapshotRequest {
     let new_instance = wanted.new.as_ref().map(|new| EtcdRestoreTarget {
         name: new.clone(),
         region: wanted.into_region.clone(),
         size: wanted.size,
         etcd_version: wanted.version.clone(),
         vpc_id: wanted.vpc.clone(),
+        storage_class: wanted.storage_class.clone(),
+        pod_settings: wanted.pod_settings.clone(),
         service_subnet_id: wanted.subnets.first().cloned(),
         subnet_ids: (!wanted.subnets.is_empty()).then(|| wanted.subnets.clone()),
+        client_ca,
         ..Default::default()
     });
     let skip_backup = new_instance.is_none().then_some(wanted.skip_backup);

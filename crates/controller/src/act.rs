@@ -2,10 +2,12 @@
 
 mod auth;
 mod endpoint;
+mod hibernation;
 pub(crate) mod job;
 mod maintenance;
 mod members;
 mod monitoring;
+mod objects;
 mod recovery;
 mod restore;
 mod staging;
@@ -39,7 +41,10 @@ use self::endpoint::Disruption;
 use crate::{
     Error, Result, World,
     certificate_cache::Certificates,
-    certificates,
+    certificates::{
+        self,
+        user_ca::{self, CaChange},
+    },
     observe::{required, target},
     place, reading,
 };
@@ -120,8 +125,11 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::ApplyObjects => {
             Ok(objects()?.apply(Layout { instance, status, members: &subject.observed.members }).await?)
         }
+        Action::RequestEmergencyBackup => objects::request_backup(world, subject).await,
+        Action::RecordAddresses { addresses } => objects::record_addresses(world, subject, addresses).await,
         Action::InstallVersion
         | Action::TakeUpgradeSnapshot
+        | Action::TakeFinalBackup
         | Action::Compact
         | Action::Defragment { .. }
         | Action::FinishJob { .. } => Err(Error::WrongExecutor { action: action.name() }),
@@ -149,6 +157,8 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::RestoreMembers { ordinals } => staging::swap(world, subject, ordinals).await,
         Action::LatchRestored { cluster_id } => restore::latch(world, subject, *cluster_id).await,
         Action::CheckRestored => restore::check(world, subject).await,
+        Action::RecordHibernation { stage } => hibernation::record(world, subject, *stage).await,
+        Action::ShutDownMembers { ordinals } => hibernation::shut_down(world, subject, ordinals).await,
         Action::RemoveEndpoint => Ok(world.endpoints.remove(&instance.id).await?),
         Action::StopMembers { ordinals } => {
             let stop = |ordinal: &u32| world.members.stop(&instance.id, *ordinal, Stop::AtOnce);
@@ -176,14 +186,24 @@ async fn issue_credentials(world: &World, subject: &Subject<'_>) -> Result<()> {
     let instance = &subject.instance.value;
     let key = records::certificates_key(&instance.id);
     let revision = subject.issued.map_or(0, |issued| issued.revision);
-    let present = subject.issued.map(|issued| issued.value.clone());
-    let (issuer, now) = (world.issuer.as_ref(), world.clock.now());
-    let all = certificates::complete(issuer, instance, &subject.status.value, present, now)?;
+    let supplied = user_ca::supplied(world, instance).await?;
+    let (issuer, status, now) = (world.issuer.as_ref(), &subject.status.value, world.clock.now());
+    let change = CaChange { issuer, instance, status, supplied: supplied.as_ref(), now };
     // The instance must still be there: a secret written after its deletion would stay for ever.
-    let txn = Txn::new()
-        .when(Compare::present(records::instance_key(&instance.id)))
-        .when(Compare::mod_revision(key.clone(), revision))
-        .then(records::put_secret(&world.sealer, &key, &records::encode(&all)));
+    let exists = Txn::new().when(Compare::present(records::instance_key(&instance.id)));
+    let (present, txn) = match subject.issued {
+        None => (change.first()?, exists),
+        Some(stored) => match change.replace_invalid(&stored.value)? {
+            Some((all, next)) => (Some(all), subject.unless_changed().then(records::put_status(&instance.id, &next))),
+            None => (Some(stored.value.clone()), exists),
+        },
+    };
+    let all = certificates::complete(issuer, instance, status, present, now)?;
+    let txn = txn.when(Compare::mod_revision(key.clone(), revision)).then(records::put_secret(
+        &world.sealer,
+        &key,
+        &records::encode(&all),
+    ));
     settled(world.store.txn(txn).await?.succeeded, "the certificates")
 }
 
@@ -193,7 +213,9 @@ async fn change_authority(world: &World, subject: &Subject<'_>, to: Handover) ->
     let present = required(subject.issued, "the certificates")?;
     let (issuer, now) = (world.issuer.as_ref(), world.clock.now());
     let (instance, status) = (&subject.instance.value, &subject.status.value);
-    let (all, next) = certificates::after_handover(issuer, instance, status, &present.value, to, now)?;
+    let supplied = user_ca::supplied(world, instance).await?;
+    let change = CaChange { issuer, instance, status, supplied: supplied.as_ref(), now };
+    let (all, next) = change.step(&present.value, to)?;
     let key = records::certificates_key(id);
     let txn = subject
         .unless_changed()

@@ -3,7 +3,10 @@
 
 use std::net::SocketAddr;
 
-use crate::{EtcdVersion, certificates::Handover, internet::PublicRoute, reason::Reason, recovery::Survivor};
+use crate::{
+    EtcdVersion, certificates::Handover, hibernation::Stage, internet::PublicRoute, objects::NewAddress,
+    reason::Reason, recovery::Survivor,
+};
 
 /// One thing to do.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -111,7 +114,7 @@ pub enum Action {
         /// Which.
         ordinal: u32,
     },
-    /// Record that a member on an unreachable machine fills no place any more.
+    /// Record that a member fills no place any more, so that it is replaced.
     RetireMember {
         /// Which.
         ordinal: u32,
@@ -123,6 +126,13 @@ pub enum Action {
     },
     /// Create, change and delete an orchestrator's objects, so that they are what the recorded members need.
     ApplyObjects,
+    /// Request a snapshot at once, because Kubernetes is about to destroy volumes.
+    RequestEmergencyBackup,
+    /// Record the addresses of Services that could not get their former ones back.
+    RecordAddresses {
+        /// The new addresses.
+        addresses: Vec<NewAddress>,
+    },
     /// Take a snapshot that the upgrade to the wanted version could be undone with.
     TakeUpgradeSnapshot,
     /// Compact to the current revision, since a member ran out of space.
@@ -202,6 +212,18 @@ pub enum Action {
     },
     /// Hold what the members serve against the snapshot, and record that the restore is done.
     CheckRestored,
+    /// Take the snapshot that precedes a hibernation.
+    TakeFinalBackup,
+    /// Record the next stage of a hibernation, unless the request has changed meanwhile.
+    RecordHibernation {
+        /// The stage that begins.
+        stage: Stage,
+    },
+    /// Stop those members gracefully for a hibernation, the leader last.
+    ShutDownMembers {
+        /// Members that are running.
+        ordinals: Vec<u32>,
+    },
     /// Close the endpoint.
     RemoveEndpoint,
     /// End the processes of those members at once, without regard to what they hold: they are in no cluster
@@ -270,6 +292,7 @@ impl Action {
     pub fn is_job(&self) -> bool {
         matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
             || matches!(self, Self::FetchSnapshot | Self::BackUpReplaced | Self::StageRestore { .. })
+            || matches!(self, Self::TakeFinalBackup)
     }
 
     /// Whether it may take more than a moment: with the size of the data, or with what is brought from elsewhere.
@@ -306,6 +329,8 @@ impl Action {
             Self::RetireMember { .. } => "retire_member",
             Self::AbandonMember { .. } => "abandon_member",
             Self::ApplyObjects => "apply_objects",
+            Self::RequestEmergencyBackup => "request_emergency_backup",
+            Self::RecordAddresses { .. } => "record_addresses",
             Self::TakeUpgradeSnapshot => "take_upgrade_snapshot",
             Self::Compact => "compact",
             Self::Defragment { .. } => "defragment",
@@ -331,6 +356,9 @@ impl Action {
             Self::RestoreMembers { .. } => "restore_members",
             Self::LatchRestored { .. } => "latch_restored",
             Self::CheckRestored => "check_restored",
+            Self::TakeFinalBackup => "take_final_backup",
+            Self::RecordHibernation { .. } => "record_hibernation",
+            Self::ShutDownMembers { .. } => "shut_down_members",
             Self::RemoveEndpoint => "remove_endpoint",
             Self::StopMembers { .. } => "stop_members",
             Self::RemoveMembers { .. } => "remove_members",

@@ -23,6 +23,13 @@ pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) ->
     if task.kind == TaskKind::RestoreRemoteSnapshot {
         return without_restore(task, current, status);
     }
+    // Each is the way back from the other, at any point.
+    if matches!(task.kind, TaskKind::HibernateInstance | TaskKind::WakeInstance) {
+        let mut spec = current.spec.clone();
+        let former = task.before.as_ref().and_then(|before| before.cluster.hibernate);
+        spec.cluster.hibernate = (task.kind == TaskKind::WakeInstance).then(|| former.unwrap_or_default());
+        return Ok(spec);
+    }
     let mut before = task.before.as_deref().cloned().ok_or(Refused::NoWayBack)?;
     if let Some(status) = status {
         // What ran, where an upgrade before this one had been abandoned.
@@ -37,7 +44,12 @@ pub fn spec_without(task: &Task, current: &Instance, status: Option<&Status>) ->
             return Err(Refused::AuthIsInForce);
         }
     }
-    Ok(current.spec.reverted(before, task.kind))
+    let former_gb = before.cluster.disk_size_gb;
+    let mut spec = current.spec.reverted(before, task.kind);
+    if let Some(status) = status {
+        spec.cluster.disk_size_gb = former_gb.max(status.objects.smallest_disk_gb(&current.spec));
+    }
+    Ok(spec)
 }
 
 /// Withdraws a restore in place that is still being prepared. A new instance has no earlier state to return to.

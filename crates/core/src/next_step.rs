@@ -10,7 +10,7 @@ use crate::{
     plan::restore::{awaits_backup, would_back_up},
     reason::Fact,
     recovery::QuorumState,
-    status::Lack,
+    status::{Lack, MemberRecord},
 };
 
 /// How long members that may have data are given to come back, before the status suggests giving up on them.
@@ -23,6 +23,8 @@ pub enum NextStep {
     Wait,
     /// Find out why members that may still have data are down.
     ReadLogs,
+    /// Change the quota or policy by which Kubernetes refuses a member's pod.
+    AdmitPod,
     /// Renew the prepaid period.
     Renew,
     /// End the pause.
@@ -36,6 +38,11 @@ pub enum NextStep {
     },
     /// Cancel a restore that fails before it has its safety backup.
     CancelRestore {
+        /// The ID of its task.
+        task: String,
+    },
+    /// Cancel a hibernation that fails before it has its final backup.
+    CancelHibernation {
         /// The ID of its task.
         task: String,
     },
@@ -97,6 +104,11 @@ impl Situation<'_> {
         if awaits_password(status) {
             return Some(NextStep::SupplyPassword);
         }
+        // No recovery or restore can start a member that has no pod.
+        if status.quorum != QuorumState::Held && refused_member(status).is_some_and(|member| member.identity.is_some())
+        {
+            return Some(NextStep::AdmitPod);
+        }
         let is_restoring = status.restore_under_way(instance).is_some();
         // The safety backup is the only step of a restore that needs the old cluster.
         let needs_backup = awaits_backup(instance, status);
@@ -108,9 +120,14 @@ impl Situation<'_> {
         }
         let can_be_cancelled = |task: &&Task| task.is_failing() && spec_without(task, instance, Some(status)).is_ok();
         let cancel = task.filter(can_be_cancelled).map(|task| task.id.clone());
-        let cancel =
-            cancel.map(|task| if needs_backup { NextStep::CancelRestore { task } } else { NextStep::Cancel { task } });
-        cancel.or(is_restoring.then_some(NextStep::Wait))
+        let needs_final_backup =
+            instance.spec.cluster.hibernate.is_some_and(|request| !request.skip_backup) && status.hibernation.is_none();
+        let cancel = cancel.map(|task| match (needs_backup, needs_final_backup) {
+            (true, _) => NextStep::CancelRestore { task },
+            (_, true) => NextStep::CancelHibernation { task },
+            _ => NextStep::Cancel { task },
+        });
+        cancel.or(refused_member(status).map(|_| NextStep::AdmitPod)).or(is_restoring.then_some(NextStep::Wait))
     }
 
     fn without_quorum(&self) -> Option<NextStep> {
@@ -154,12 +171,22 @@ pub fn awaits_password(status: &Status) -> bool {
     failing.flat_map(|condition| condition.reason.facts()).any(|fact| *fact == Fact::AwaitsRootPassword)
 }
 
+/// The member whose pod or claim Kubernetes refuses to create.
+fn refused_member(status: &Status) -> Option<&MemberRecord> {
+    let failing = status.conditions.iter().filter(|one| one.kind == ConditionKind::Reconciled && !one.holds);
+    failing.flat_map(|condition| condition.reason.facts()).find_map(|fact| match fact {
+        Fact::PodRefused { ordinal } => status.member(*ordinal),
+        _ => None,
+    })
+}
+
 impl NextStep {
     /// Whether the step replaces the general advice of a failing condition. Causes such as a full disk keep their own.
     pub fn answers(&self, kind: ConditionKind) -> bool {
         let is_about_cluster = kind.is_about_serving() || kind == ConditionKind::Reconciled;
         match self {
             Self::SupplyPassword
+            | Self::AdmitPod
             | Self::Restore
             | Self::RestoreWithoutBackup { .. }
             | Self::Unprotect
@@ -167,7 +194,9 @@ impl NextStep {
             Self::Wait | Self::ReadLogs | Self::Renew | Self::Resume | Self::Recover | Self::RecoverBeforeRestore => {
                 kind == ConditionKind::Quorum
             }
-            Self::Cancel { .. } | Self::CancelRestore { .. } => kind == ConditionKind::Reconciled,
+            Self::Cancel { .. } | Self::CancelRestore { .. } | Self::CancelHibernation { .. } => {
+                kind == ConditionKind::Reconciled
+            }
         }
     }
 
@@ -176,10 +205,13 @@ impl NextStep {
         match self {
             Self::Wait => format!("cetcd tasks {id}"),
             Self::ReadLogs => format!("cetcd logs {id}"),
+            Self::AdmitPod => format!("cetcd events {id}"),
             Self::Renew => format!("cetcd renew {id} --months 1"),
             Self::Resume => format!("cetcd resume {id}"),
             Self::SupplyPassword => format!("cetcd auth password {id}"),
-            Self::Cancel { task } | Self::CancelRestore { task } => format!("cetcd cancel {task}"),
+            Self::Cancel { task } | Self::CancelRestore { task } | Self::CancelHibernation { task } => {
+                format!("cetcd cancel {task}")
+            }
             Self::Recover | Self::RecoverBeforeRestore => format!("cetcd recover {id}"),
             Self::Restore => format!("cetcd snapshot restore {id} --latest --replace"),
             Self::RestoreWithoutBackup { snapshot } => {
@@ -205,6 +237,10 @@ impl NextStep {
                 "No member is reachable, but some may still have their data. Run COMMAND to see why they are down. If they are lost for good, restore a snapshot.",
                 "所有成员都无法连接，但部分成员可能仍有数据。请用 COMMAND 查看原因。若它们已彻底丢失，请从快照恢复。",
             ],
+            Self::AdmitPod => [
+                "Kubernetes refuses to create a member's pod or claim. COMMAND shows its reason. Raise the ResourceQuota, or change the LimitRange or policy that the reason names. cetcd then continues by itself.",
+                "Kubernetes 拒绝创建某个成员的 Pod 或 PVC，可用 COMMAND 查看原因。请提高 ResourceQuota，或修改原因中提到的 LimitRange 或策略，之后 cetcd 会自动继续。",
+            ],
             Self::Renew => [
                 "The prepaid period has expired, so changes are refused. Run COMMAND first.",
                 "预付费已到期，变更会被拒绝。请先执行 COMMAND。",
@@ -224,6 +260,10 @@ impl NextStep {
             Self::CancelRestore { .. } => [
                 "The restore is retried automatically, and replaces no data until the current data is backed up. If it keeps failing, fix the cause shown in the reason, or cancel it with COMMAND. If you do not need the current data, repeat the restore with `--skip-backup`.",
                 "系统会自动重试恢复，备份好当前数据之前不会替换任何数据。若持续失败，请根据所示原因处理，或用 COMMAND 取消恢复。若不再需要当前数据，可加上 `--skip-backup` 重新恢复。",
+            ],
+            Self::CancelHibernation { .. } => [
+                "The final backup is retried automatically, and no member stops until it succeeds. If it keeps failing, fix the cause shown in the reason, or cancel the hibernation with COMMAND. To hibernate without a backup, repeat the request with `--skip-backup`.",
+                "系统会自动重试最终备份，备份成功之前不会停止任何成员。若持续失败，请根据所示原因处理，或用 COMMAND 取消休眠。若要不备份直接休眠，可加上 `--skip-backup` 重新请求。",
             ],
             Self::RecoverBeforeRestore => [
                 "The restore cannot back up the current data, because quorum is lost. Run COMMAND to cancel the restore and restart the cluster from a surviving member, then repeat the restore. The recovery may lose the latest writes. If you do not need the current data, repeat the restore with `--skip-backup` instead.",

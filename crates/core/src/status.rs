@@ -21,9 +21,11 @@ use crate::{
     activity::Activity,
     clock::Boot,
     condition::{self, Condition},
+    hibernation::Hibernation,
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
     membership::{Identity, Stranger},
+    objects::ObjectsStatus,
     operation::OperationProgress,
     quarantine::Quarantined,
     recovery::{QuorumState, Recovered},
@@ -53,11 +55,17 @@ pub struct Status {
     /// Where else clients connect, while the instance is, or was a moment ago, open to the public.
     #[serde(default)]
     pub public: Option<PublicAddress>,
+    /// On Kubernetes: the cluster's DNS domain for the server certificates, unless it is the default one.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster_domain: Option<String>,
     /// Every member that is or may be running, by ordinal. A record is written before the member is started.
     pub members: Vec<MemberRecord>,
     /// No new member has a lower ordinal. It is raised where something of a member that left may remain under its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_ordinal: Option<u32>,
+    /// The state of its Kubernetes objects.
+    #[serde(default, skip_serializing_if = "ObjectsStatus::is_empty")]
+    pub objects: ObjectsStatus,
     /// How far the last upgrade came.
     #[serde(flatten)]
     pub upgrade: UpgradeState,
@@ -120,6 +128,18 @@ pub struct Status {
     /// Since when clients are not let in because its lease has ended; absent where they are.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub isolated_since: Option<Timestamp>,
+    /// The progress of a hibernation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernation: Option<Hibernation>,
+    /// The name of the snapshot that was taken for the hibernation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_backup: Option<String>,
+    /// The highest revision on the members' disks after they stopped for the hibernation.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_revision: Option<i64>,
+    /// When the last hibernation ended.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub woken_at: Option<Timestamp>,
     /// What is being done or waited for, where that takes more than a moment.
     #[serde(default)]
     pub activity: Option<Activity>,
@@ -203,7 +223,7 @@ pub struct MemberRecord {
     /// do not.
     #[serde(default)]
     pub metrics_socket: bool,
-    /// Its machine was unreachable for too long: it fills no place any more, even if it comes back.
+    /// It is being replaced, for example because its machine is lost. It fills no place any more, even if it serves.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub retired: bool,
     /// The Kubernetes node that it was last seen on.
@@ -266,6 +286,9 @@ pub enum Phase {
     /// No client is let in since its lease has ended. Never recorded: earlier releases could not read the record.
     #[serde(skip)]
     Isolated,
+    /// All members are stopped on request. Never recorded, for the same reason.
+    #[serde(skip)]
+    Hibernated,
     /// Being taken down.
     Deleting,
 }
@@ -282,6 +305,7 @@ impl Phase {
             Self::Upgrading => "upgrading",
             Self::Restoring => "restoring",
             Self::Isolated => "isolated",
+            Self::Hibernated => "hibernated",
             Self::Deleting => "deleting",
         }
     }
@@ -402,7 +426,13 @@ impl Status {
 
     /// What every member is to run with by `spec`.
     pub fn run_config(&self, spec: &Spec) -> RunConfig {
-        RunConfig { version: self.version(spec).clone(), ..spec.run_config(self.rotation.trust) }
+        let mut run = RunConfig { version: self.version(spec).clone(), ..spec.run_config(self.rotation.trust) };
+        // The quota must not outgrow volumes that cannot be expanded.
+        if self.objects.refusal(spec).is_some() {
+            let in_use = self.members.iter().map(|member| member.run.quota_bytes).max();
+            run.quota_bytes = in_use.map_or(run.quota_bytes, |bytes| bytes.min(run.quota_bytes));
+        }
+        run
     }
 
     /// The record of member `ordinal`.

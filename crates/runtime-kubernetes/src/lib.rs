@@ -1,24 +1,29 @@
 //! Members as pods of Kubernetes, and the custom resource `EtcdInstance`.
 //!
 //! ```text
-//! ConfigMap etcd-abcd1234            the anchor: holds the route, and owns all but the claims
+//! ConfigMap etcd-abcd1234            the anchor: holds the route
 //! Service etcd-abcd1234              the endpoint: selects the pods with cetcd/serving=true
 //! Service etcd-abcd1234-public       a load balancer, while the instance is open to the public
 //! Pod, claim, Service, Secret …-3    member 3: an agent in the unmodified image of etcd
 //! Pod, Secret …-proxy-0 and -1       with `endpoint = "proxy"`
 //! Pod, Secret …-test, …-pull         for a restore test, and to see that an image runs
+//! Pod, Secret …-trial                to see that changed pod settings work
 //! ```
 //!
 //! Kubernetes runs agents, and agents run members: what a pod's status says is evidence for people, and decides nothing.
 //! `manifests` says what the objects should be and `changes` what follows from the difference; both are pure.
 
+mod admission;
 mod agents;
 mod cache;
 mod changes;
+mod claimed;
 mod cluster;
 mod endpoints;
 mod manifests;
 mod members;
+#[cfg(feature = "testing")]
+pub mod model;
 mod object;
 pub mod resource;
 mod runtime;
@@ -30,12 +35,18 @@ use std::{
     sync::Arc,
 };
 
-use cetcd_core::{Clock, EtcdVersion, Instance, InstanceId, epoch::Leadership, network::Networks};
+use cetcd_core::{
+    Clock, EtcdVersion, Instance, InstanceId,
+    epoch::Leadership,
+    network::Networks,
+    pods::{AccessMode, PodSettings, PodUser},
+};
 use cetcd_pki::Authority;
 use cetcd_runtime::{Error, Orchestrated, Orchestrator};
 use tokio::sync::broadcast;
 use tokio_util::sync::CancellationToken;
 
+pub use self::claimed::Claimed;
 use self::{agents::Agents, cluster::Cluster, runtime::Runtime};
 
 /// How instances are run on Kubernetes.
@@ -61,6 +72,12 @@ pub struct Options {
     pub metrics_namespace: Option<String>,
     /// Only pods with the label `client.cetcd/{instance}=true` may connect to an instance that is not public.
     pub labelled_clients: bool,
+    /// The pod settings of all networks.
+    pub pod_settings: PodSettings,
+    /// The user of pods, unless their network names another.
+    pub pod_user: PodUser,
+    /// The access mode of new claims.
+    pub access_mode: AccessMode,
 }
 
 /// One cluster of Kubernetes. Clones are the same.
@@ -98,7 +115,7 @@ impl Orchestrator for Kubernetes {
             .kubernetes()
             .cloned()
             .filter(|on| self.0.options.namespaces.contains(&on.namespace))?;
-        let runtime = Arc::new(Runtime::new(Arc::clone(&self.0), instance.id.clone(), on));
+        let runtime = Arc::new(Runtime::new(Arc::clone(&self.0), instance, on));
         Some(Orchestrated {
             members: Arc::clone(&runtime) as _,
             endpoints: Arc::clone(&runtime) as _,

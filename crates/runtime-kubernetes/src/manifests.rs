@@ -1,6 +1,7 @@
 //! What the objects of an instance should be. No I/O.
 
 mod pods;
+mod profile;
 
 use std::{collections::BTreeMap, net::IpAddr};
 
@@ -29,9 +30,13 @@ use k8s_openapi::{
     },
 };
 
+pub use self::{
+    pods::{TRIAL, TRIAL_FOR, amounts},
+    profile::{PROFILE, Profile, RELOCATE},
+};
 use crate::{
     Options,
-    object::{DATA, INSTANCE, NO_DATA, ORDINAL, Object, Present, ROLE, SERVING, texts},
+    object::{DATA, INSTANCE, NO_DATA, ORDINAL, Object, Present, ROLE, ROUTE, SERVING, texts},
 };
 
 pub const CLIENT_PORT: u16 = 2379;
@@ -90,18 +95,23 @@ impl Manifests<'_> {
         }
     }
 
-    /// Metadata of an object that the anchor owns.
+    /// Metadata of a pod.
     fn owned(&self, name: &str, labels: Labels) -> ObjectMeta {
-        let owner = self.present.anchor().map(|anchor| OwnerReference {
+        ObjectMeta { owner_references: self.controller().map(|owner| vec![owner]), ..self.unowned(name, labels) }
+    }
+
+    /// The owner of pods: `kubectl drain` refuses pods without a controller. It is the namespace, whose deletion removes them
+    /// anyway. The anchor stands in if the service may not read the namespace.
+    pub fn controller(&self) -> Option<OwnerReference> {
+        let owner = self.present.namespace().or_else(|| self.present.anchor())?;
+        Some(OwnerReference {
             api_version: "v1".to_owned(),
-            kind: "ConfigMap".to_owned(),
-            name: self.id.to_string(),
-            uid: anchor.uid().to_owned(),
-            // `kubectl drain` refuses pods without a controller.
+            kind: owner.kind().resource().kind,
+            name: owner.name().to_owned(),
+            uid: owner.uid().to_owned(),
             controller: Some(true),
             block_owner_deletion: None,
-        });
-        ObjectMeta { owner_references: owner.map(|owner| vec![owner]), ..self.unowned(name, labels) }
+        })
     }
 
     fn of_role(&self, role: &str) -> Labels {
@@ -119,18 +129,19 @@ impl Manifests<'_> {
     }
 
     fn network(&self, instance: &Instance, record: &MemberRecord) -> Option<(&Vpc, &Subnet)> {
-        let vpc = self.options.networks.vpc(&instance.region, &instance.spec.cluster.vpc_id)?;
+        let vpc = self.vpc(instance)?;
         Some((vpc, vpc.subnet(&record.subnet_id)?))
     }
 
     pub fn anchor(&self) -> Object {
-        ConfigMap { metadata: self.unowned(self.id.as_str(), Labels::new()), ..Default::default() }.into()
+        let data = self.present.route().map(|route| texts([(ROUTE, &serde_json::json!(route).to_string())]));
+        ConfigMap { metadata: self.unowned(self.id.as_str(), Labels::new()), data, ..Default::default() }.into()
     }
 
     /// A recreated Service gets its former address, which is in certificates and peer URLs.
     fn service(&self, name: &str, labels: Labels, spec: ServiceSpec, address: Option<IpAddr>) -> Object {
         let spec = ServiceSpec { cluster_ip: address.map(|address| address.to_string()), ..spec };
-        Service { metadata: self.owned(name, labels), spec: Some(spec), status: None }.into()
+        Service { metadata: self.unowned(name, labels), spec: Some(spec), status: None }.into()
     }
 
     fn for_clients(&self) -> ServiceSpec {
@@ -146,12 +157,12 @@ impl Manifests<'_> {
     }
 
     /// Without a route it selects no pod: no source ranges would mean every network.
-    pub fn public(&self, route: Option<&PublicRoute>) -> Object {
+    pub fn public(&self, instance: &Instance, route: Option<&PublicRoute>) -> Object {
         let route = route.filter(|route| !route.allowed.is_empty());
         let spec = ServiceSpec {
             type_: Some("LoadBalancer".to_owned()),
             // The ranges do not guard a node port.
-            allocate_load_balancer_node_ports: Some(false),
+            allocate_load_balancer_node_ports: Some(self.vpc(instance).is_some_and(|vpc| vpc.node_ports)),
             selector: Some(if route.is_some() { self.serving() } else { self.of_role("none") }),
             load_balancer_source_ranges: route.map(|route| route.allowed.iter().map(ToString::to_string).collect()),
             ..self.for_clients()
@@ -162,7 +173,7 @@ impl Manifests<'_> {
     pub fn member_service(&self, ordinal: u32, address: Option<IpAddr>) -> Object {
         let spec = ServiceSpec {
             selector: Some(self.of_member(ordinal)),
-            ports: Some(vec![port("client", CLIENT_PORT), port("peer", PEER_PORT)]),
+            ports: Some(vec![port("client", CLIENT_PORT), port("peer", PEER_PORT), port("metrics", METRICS_PORT)]),
             publish_not_ready_addresses: Some(true),
             ..Default::default()
         };
@@ -177,12 +188,22 @@ impl Manifests<'_> {
             selector: Some(matching(self.of_role(role))),
             ..Default::default()
         };
-        let metadata = self.owned(&name(self.id, role), Labels::new());
+        let metadata = self.unowned(&name(self.id, role), Labels::new());
         PodDisruptionBudget { metadata, spec: Some(spec), status: None }.into()
     }
 
+    /// A budget that allows no eviction, not even of an unready pod: it asks for more pods than an instance ever has.
+    pub fn closed_budget(&self, role: &str) -> Object {
+        let mut budget = self.budget(role, 100);
+        if let Object::PodDisruptionBudget(typed) = &mut budget {
+            typed.spec.get_or_insert_default().unhealthy_pod_eviction_policy = Some("IfHealthyBudget".to_owned());
+        }
+        budget
+    }
+
     /// Includes Kubernetes' defaults, because its `spec` is compared whole: a rule without sources admits everyone.
-    pub fn network_policy(&self, is_public: bool) -> Object {
+    pub fn network_policy(&self, instance: &Instance) -> Object {
+        let is_public = instance.spec.cluster.internet.is_some();
         let namespace = |name: &String| NetworkPolicyPeer {
             namespace_selector: Some(matching(texts([("kubernetes.io/metadata.name", name)]))),
             ..Default::default()
@@ -204,24 +225,28 @@ impl Manifests<'_> {
             .map(|control| vec![control, pods(PROXY), labelled]);
         let mut ingress = vec![
             rule(PEER_PORT, Some(control.iter().cloned().chain([pods(MEMBER)]).collect())),
-            rule(AGENT_PORT, control.map(|control| vec![control])),
+            rule(AGENT_PORT, control.clone().map(|control| vec![control])),
             rule(CLIENT_PORT, clients),
         ];
         ingress
             .extend(self.options.metrics_namespace.iter().map(|name| rule(METRICS_PORT, Some(vec![namespace(name)]))));
+        // Without a namespace for metrics, an attached Prometheus runs beside the control plane.
+        if self.options.metrics_namespace.is_none() && cetcd_core::prometheus::wanted_by(instance).is_some() {
+            ingress.push(rule(METRICS_PORT, control.map(|control| vec![control])));
+        }
         let spec = NetworkPolicySpec {
             pod_selector: Some(matching(texts([(INSTANCE, self.id.as_str())]))),
             policy_types: Some(vec!["Ingress".to_owned()]),
             ingress: Some(ingress),
             egress: None,
         };
-        NetworkPolicy { metadata: self.owned(self.id.as_str(), Labels::new()), spec: Some(spec) }.into()
+        NetworkPolicy { metadata: self.unowned(self.id.as_str(), Labels::new()), spec: Some(spec) }.into()
     }
 
     /// The Secret of a pod's agent, without its certificate.
     pub fn secret(&self, pod: &Object) -> Object {
         let labels = pod.metadata().labels.clone().unwrap_or_default();
-        Secret { metadata: self.owned(pod.name(), labels), ..Default::default() }.into()
+        Secret { metadata: self.unowned(pod.name(), labels), ..Default::default() }.into()
     }
 
     /// A claim has no owner: only cetcd deletes data.
@@ -231,14 +256,15 @@ impl Manifests<'_> {
             .network(instance, record)
             .and_then(|(vpc, subnet)| subnet.storage_class.as_ref().or(vpc.storage_class.as_ref()));
         let spec = PersistentVolumeClaimSpec {
-            access_modes: Some(vec!["ReadWriteOncePod".to_owned()]),
-            storage_class_name: class.cloned(),
+            access_modes: Some(vec![self.options.access_mode.as_str().to_owned()]),
+            storage_class_name: instance.spec.cluster.storage_class.as_ref().or(class).cloned(),
             ..storage(size)
         };
         let metadata = self.unowned(&name(self.id, record.ordinal), self.of_member(record.ordinal));
         let mut claim = Object::from(PersistentVolumeClaim { metadata, spec: Some(spec), status: None });
         claim.set_label(DATA, NO_DATA);
         claim.annotate(SIZE, &size.to_string());
+        claim.annotate(PROFILE, &self.profile(instance).annotation());
         claim
     }
 }

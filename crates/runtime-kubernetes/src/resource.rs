@@ -94,6 +94,9 @@ pub enum Error {
     /// The backup to bootstrap from has no snapshot yet.
     #[error("The EtcdBackup {0} has not completed. The instance is created when it has.")]
     BackupIncomplete(String),
+    /// The resource took over an instance whose volumes have another storage class.
+    #[error("`storageClass` differs from that of the existing instance, and cannot be changed.")]
+    StorageClassDiffers,
     /// The members went back to their former version.
     #[error("The upgrade to {0} failed. See `cetcd tasks` for the reason.")]
     UpgradeFailed(EtcdVersion),

@@ -9,7 +9,12 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_agent::Remote;
-use cetcd_core::{EtcdVersion, InstanceId, network::OnKubernetes, observed::Drift};
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId,
+    network::OnKubernetes,
+    objects::{Expansion, ObservedObjects},
+    observed::Drift,
+};
 use cetcd_runtime::{Error, Layout, Objects, Placement, Software};
 use jiff::Timestamp;
 use k8s_openapi::api::core::v1::Container;
@@ -18,7 +23,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::{
     Shared,
-    changes::{Change, Heard, Verb, container_patch},
+    admission::Refusal,
+    changes::{Change, Heard, Verb, container_patch, with_any_address},
     failed, lock,
     manifests::{CLIENT_PORT, MEMBER, Manifests, PEER_PORT, SIZE, name},
     object::{DATA, Kind, Object, Present, QUARANTINED, QUARANTINED_AT, texts},
@@ -26,6 +32,8 @@ use crate::{
 
 /// Before the same change is made again.
 const AGAIN: Duration = Duration::from_secs(3);
+/// Before an expansion that Kubernetes refused is tried again.
+const EXPAND_AGAIN: Duration = Duration::from_secs(30);
 /// Between two questions to a pod that starts.
 const POLL_EVERY: Duration = Duration::from_millis(100);
 
@@ -33,6 +41,8 @@ pub struct Runtime {
     pub shared: Arc<Shared>,
     pub id: InstanceId,
     pub on: OnKubernetes,
+    /// The desired state as of the last observation, for the calls that get no [`Layout`].
+    instance: Mutex<Arc<Instance>>,
     memory: Mutex<Memory>,
 }
 
@@ -43,6 +53,10 @@ pub struct Memory {
     agents: BTreeMap<String, (IpAddr, Arc<Remote>)>,
     /// When each change was last made, and what became of it.
     tried: BTreeMap<String, (Instant, Option<Error>)>,
+    /// The expansion that Kubernetes last refused.
+    refusal: Option<RefusedExpansion>,
+    /// The Services whose recorded address was unavailable at the last attempt.
+    displaced: BTreeSet<String>,
     /// Since when members cannot be reached.
     pub unreachable: BTreeMap<u32, Timestamp>,
     /// The versions that were seen to run.
@@ -53,9 +67,20 @@ pub struct Memory {
     pub routed_at: Option<Instant>,
 }
 
+struct RefusedExpansion {
+    gb: u32,
+    at: Instant,
+    message: String,
+}
+
 impl Runtime {
-    pub fn new(shared: Arc<Shared>, id: InstanceId, on: OnKubernetes) -> Self {
-        Self { shared, id, on, memory: Mutex::default() }
+    pub fn new(shared: Arc<Shared>, instance: &Instance, on: OnKubernetes) -> Self {
+        let (id, instance) = (instance.id.clone(), Mutex::new(Arc::new(instance.clone())));
+        Self { shared, id, on, instance, memory: Mutex::default() }
+    }
+
+    pub fn instance(&self) -> Arc<Instance> {
+        Arc::clone(&lock(&self.instance))
     }
 
     pub fn memory(&self) -> MutexGuard<'_, Memory> {
@@ -118,13 +143,18 @@ impl Runtime {
         Heard { answering, proxies: self.memory().proxies.clone() }
     }
 
+    pub async fn ensure_anchor(&self, present: &mut Present) -> Result<(), Error> {
+        if present.anchor().is_none() {
+            let anchor = self.manifests(present).anchor();
+            present.insert(self.shared.cluster.apply(&anchor).await?);
+        }
+        Ok(())
+    }
+
     /// Makes a Service, and the anchor before it. Kubernetes gives the address.
     pub async fn place_service(&self, service: impl Fn(Manifests<'_>) -> Object) -> Result<Placement, Error> {
         let mut present = self.present()?;
-        if present.anchor().is_none() {
-            let anchor = self.manifests(&present).anchor();
-            present.insert(self.shared.cluster.apply(&anchor).await?);
-        }
+        self.ensure_anchor(&mut present).await?;
         let service = self.shared.cluster.apply(&service(self.manifests(&present))).await?;
         let address = service
             .cluster_ip()
@@ -147,17 +177,25 @@ impl Runtime {
     pub async fn make(&self, change: &Change) -> Result<(), Error> {
         let (cluster, object) = (&self.shared.cluster, &change.object);
         match &change.verb {
-            Verb::Create => cluster.create(object).await.map(drop),
+            Verb::Create => self.create(object).await.map(drop),
             Verb::Apply => cluster.apply(object).await.map(drop),
+            Verb::Reclaim => self.reclaim(object).await,
+            Verb::Own(owners) => cluster.set_owners(object, owners).await,
             Verb::Issue => cluster.apply(&self.shared.agents.issue(object, self.shared.clock.now())?).await.map(drop),
             Verb::Label(label, value) => {
                 self.memory().routed_at = Some(Instant::now());
                 cluster.label(object, &[(label, value)]).await
             }
-            Verb::Patch(fields) => cluster.patch(object, None, fields).await.map(drop),
-            Verb::Resize(resources, size) => {
+            Verb::Patch(fields) | Verb::Grow(fields) => cluster.patch(object, None, fields).await.map(drop),
+            Verb::Merge(patch) => cluster.patch(object, None, patch).await.map(drop),
+            Verb::Resize(resources, size) | Verb::RetryResize(resources, size) => {
                 let fields = container_patch(Container { resources: Some(resources.clone()), ..Default::default() });
                 if let Err(error) = cluster.patch(object, Some("resize"), fields).await {
+                    // A new pod would be refused too, and the member would stay down.
+                    let is_refused = Refusal::of(&error).is_some_and(Refusal::is_about_amounts);
+                    if is_refused || matches!(change.verb, Verb::RetryResize(..)) {
+                        return Err(error);
+                    }
                     tracing::info!(instance = %self.id, %error, "recreating the pod with its new resources");
                     return cluster.delete(object, false).await;
                 }
@@ -173,13 +211,73 @@ impl Runtime {
         }
     }
 
+    /// Gives up on a Service's address only at the second refusal: the Service that was just deleted may still have had it.
+    async fn reclaim(&self, service: &Object) -> Result<(), Error> {
+        let cluster = &self.shared.cluster;
+        if let Some(message) = cluster.try_apply(service).await? {
+            if self.memory().displaced.insert(service.name().to_owned()) {
+                return Err(failed(format!("create the Service {} with its former address", service.name()), message));
+            }
+            cluster.apply(&with_any_address(service)).await?;
+        }
+        self.memory().displaced.remove(service.name());
+        Ok(())
+    }
+
+    /// Returns the message of Kubernetes if it would refuse any of the expansions. No claim grows then, so that the former
+    /// size can be restored.
+    async fn check_expansions(&self, changes: &[Change]) -> Result<Option<String>, Error> {
+        for change in changes {
+            if let Verb::Grow(fields) = &change.verb
+                && let Some(message) = self.shared.cluster.check_expansion(&change.object, fields).await?
+            {
+                return Ok(Some(message));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Makes a change. Before it deletes the pod of a recorded member, it reads the claim from the API server: the cache may
+    /// not show its deletion yet.
+    async fn make_safely(&self, change: &Change, layout: Layout<'_>) -> Result<(), Error> {
+        let pod = &change.object;
+        if change.endangers().is_some_and(|ordinal| layout.status.member(ordinal).is_some()) && pod.pins_claim() {
+            let claim = self.shared.cluster.get(Kind::PersistentVolumeClaim, pod.namespace(), pod.name()).await?;
+            if claim.is_some_and(|claim| claim.is_deleted_with_data()) {
+                return Err(failed(format!("replace the pod {}", pod.name()), "its volume claim was deleted"));
+            }
+        }
+        self.make(change).await
+    }
+
     fn changes_for(&self, layout: Layout<'_>) -> Result<Vec<Change>, Error> {
         let present = self.present()?;
-        Ok(self.manifests(&present).changes(layout, &self.heard(&present), self.shared.clock.now()))
+        let mut changes = self.manifests(&present).changes(layout, &self.heard(&present), self.shared.clock.now());
+        if self.memory().refusal_of(layout).is_some_and(|refusal| refusal.at.elapsed() < EXPAND_AGAIN) {
+            changes.retain(|change| !is_expansion(change));
+        }
+        Ok(changes)
     }
 }
 
+fn is_expansion(change: &Change) -> bool {
+    matches!(change.verb, Verb::Grow(_))
+}
+
 impl Memory {
+    /// A refusal of one of `changes` by a quota or a policy, and the member that cannot start because of it.
+    fn refusal(&self, changes: &[Change]) -> Option<(&Error, Option<u32>)> {
+        let refused = changes.iter().filter_map(|change| {
+            let error = self.tried.get(&change.to_string())?.1.as_ref().filter(|error| Refusal::of(error).is_some())?;
+            Some((error, change.object.ordinal().filter(|_| change.verb == Verb::Create)))
+        });
+        refused.min_by_key(|(_, member)| member.is_none())
+    }
+
+    fn refusal_of(&self, layout: Layout<'_>) -> Option<&RefusedExpansion> {
+        self.refusal.as_ref().filter(|refusal| refusal.gb == layout.instance.spec.cluster.disk_size_gb)
+    }
+
     fn is_due(&self, change: &str) -> bool {
         self.tried.get(change).is_none_or(|(at, _)| at.elapsed() >= AGAIN)
     }
@@ -188,12 +286,43 @@ impl Memory {
 #[async_trait]
 impl Objects for Runtime {
     fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
-        let changes: Vec<String> = self.changes_for(layout).ok()?.iter().map(Change::to_string).collect();
+        if *self.instance() != *layout.instance {
+            *lock(&self.instance) = Arc::new(layout.instance.clone());
+        }
+        let (planned, present) = (self.changes_for(layout).ok()?, self.present().ok()?);
+        let changes: Vec<String> = planned.iter().map(Change::to_string).collect();
+        let (replacement, mut pods) =
+            self.manifests(&present).replacement(layout, &self.heard(&present)).unwrap_or_default();
         let mut memory = self.memory();
+        if layout.status.is_asleep() {
+            // Members without pods are not on unreachable nodes.
+            memory.unreachable.clear();
+        }
         memory.tried.retain(|change, _| changes.contains(change));
         let refusal = memory.tried.values().find_map(|(_, error)| error.as_ref());
-        let objects = refusal.map_or_else(|| changes.join(", "), Error::to_string);
-        (!changes.is_empty()).then(|| Drift { objects, is_due: changes.iter().any(|change| memory.is_due(change)) })
+        let objects =
+            if changes.is_empty() { replacement } else { refusal.map_or_else(|| changes.join(", "), Error::to_string) };
+        if let Some((error, member)) = memory.refusal(&planned) {
+            (pods.trouble, pods.refused_member) = (Some(error.to_string()), member);
+        }
+        let is_due = changes.iter().any(|change| memory.is_due(change));
+        (!objects.is_empty()).then_some(Drift { objects, is_due, pods })
+    }
+
+    fn observe(&self, layout: Layout<'_>) -> ObservedObjects {
+        let mut seen = self.manifests(&self.present().unwrap_or_default()).observed(layout);
+        if !seen.deleted_claims.is_empty() {
+            let others = layout.status.members.iter().filter(|record| !seen.deleted_claims.contains(&record.ordinal));
+            let mut errors = others.filter_map(|record| self.agent(&name(&self.id, record.ordinal)).err());
+            seen.obstacle = errors.next().map(|error| error.to_string());
+        }
+        let mut memory = self.memory();
+        if seen.expansion == Expansion::Done {
+            memory.refusal = None;
+        } else if let Some(refusal) = memory.refusal_of(layout) {
+            seen.expansion = Expansion::Refused(refusal.message.clone());
+        }
+        seen
     }
 
     fn draining(&self) -> Vec<u32> {
@@ -207,10 +336,19 @@ impl Objects for Runtime {
 
     async fn apply(&self, layout: Layout<'_>) -> Result<(), Error> {
         let mut outcomes = Vec::new();
+        let mut changes = self.changes_for(layout)?;
+        changes.retain(|change| self.memory().is_due(&change.to_string()));
+        let checked = self.check_expansions(&changes).await;
+        if let Ok(Some(message)) = &checked {
+            let gb = layout.instance.spec.cluster.disk_size_gb;
+            self.memory().refusal = Some(RefusedExpansion { gb, at: Instant::now(), message: message.clone() });
+        }
         // One that is refused keeps no other from being made.
-        for change in self.changes_for(layout)? {
-            if self.memory().is_due(&change.to_string()) {
-                outcomes.push((change.to_string(), self.make(&change).await.err()));
+        for change in changes {
+            match &checked {
+                Ok(Some(_)) if is_expansion(&change) => {}
+                Err(error) if is_expansion(&change) => outcomes.push((change.to_string(), Some(error.clone()))),
+                _ => outcomes.push((change.to_string(), self.make_safely(&change, layout).await.err())),
             }
         }
         let failure = outcomes.iter().find_map(|(_, error)| error.clone());

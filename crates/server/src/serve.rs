@@ -9,7 +9,7 @@ pub mod options;
 mod root;
 
 use std::{
-    net::SocketAddr,
+    net::{Ipv4Addr, Ipv6Addr, SocketAddr},
     path::{Path, PathBuf},
     sync::{Arc, Mutex},
     time::Duration,
@@ -37,7 +37,8 @@ use cetcd_monitor::Monitor;
 use cetcd_runtime::{Endpoints, Members, Software};
 use cetcd_runtime_process::{self as process, ProcessEndpoints, ProcessMembers};
 use cetcd_service::{
-    Accounts, AuditOptions, BackupStorage, Limits, MemberLogs, Queues, RequestStore, Service, StoredTargets, TokioTimer,
+    Accounts, AuditOptions, BackupStorage, Imports, Limits, MemberLogs, Queues, RequestStore, Service, StoredTargets,
+    TokioTimer,
 };
 use cetcd_store::{Store, election::Candidate, migrate, seal::Sealer, view::View};
 use prometheus_client::registry::Registry;
@@ -53,6 +54,7 @@ use crate::{
     copies::Copies,
     disks,
     hosts::Hosts,
+    imports::ForImports,
     launcher::HostSoftware,
     metering::Meter,
     metrics,
@@ -113,9 +115,11 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     // Ours until everything else is closed.
     let dir = DataDir::claim(&settings.data_dir)?;
     let _members = settings.runtime.remote()?.is_none().then(|| state::claim_members(&dir.path)).transpose()?;
-    let mut state = state::open(&dir.path, &settings).await?;
+    let mut state =
+        state::open(&dir.path, &settings).await.map_err(|error| state::with_chart_advice(error, &settings))?;
     let copies = Arc::new(Copies::new(&state, &dir.path, storage(&settings, &dir.path)?).await?);
-    let is_checked = copies.check_at_start().await?;
+    let is_checked =
+        copies.check_at_start().await.map_err(|error| state::with_chart_advice(error.into(), &settings))?;
     let (base, follow_view) = open(settings, dir.path.clone(), &state).await?;
     let accounts = root::open_accounts(&base, &stop).await?;
     crate::policies::log_problems(&base.settings, base.store.as_ref()).await;
@@ -147,6 +151,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
     let probe = storage_probe(&base, &backups);
+    let imports = imports(&base, &backups, &world.leadership)?;
     let service = service(&base, (world.clusters(), hosts), Arc::new(ForHandlers(backups)), &monitor, &accounts)?;
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
@@ -159,10 +164,11 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         Arc::clone(&registry),
     )?;
     gateway.serve_streams(streams);
+    gateway.accept_imports(Arc::clone(&imports));
     gateway.offer_sign_in(SignIn::new(Arc::clone(&gateway.service().logins), base.settings.identity.offers()));
 
     let listen = base.settings.listen;
-    let listener = cetcd_endpoint::listen(listen)
+    let listener = listen_with_fallback(listen)
         .with_context(|| format!("cannot listen on {listen}; choose another address with --listen"))?;
     let address = listener.local_addr()?;
     let presented = Presented::read(&base.settings, &base.dir, address, Arc::clone(&base.clock))?;
@@ -219,6 +225,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         let stop = stop.clone();
         background.spawn(async move { leader.lead(&stop).await });
     }
+    background.spawn(imports.sweep(gateway.clone(), stop.clone()));
     background.spawn(supervisor::warn_of_kill_mode());
     if let Some(copy) = audit_copy(&base.settings, &base.dir) {
         background.spawn(copy.run(stop.clone()));
@@ -257,6 +264,26 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     checked?;
     tracing::info!("stopped; members and endpoints keep running");
     Ok(())
+}
+
+/// `[::]` accepts IPv4 connections too. On a host without IPv6, this listens on `0.0.0.0` instead.
+fn listen_with_fallback(address: SocketAddr) -> std::io::Result<tokio::net::TcpListener> {
+    match cetcd_endpoint::listen(address) {
+        Err(error) if address.ip() == Ipv6Addr::UNSPECIFIED && error.kind() != std::io::ErrorKind::AddrInUse => {
+            tracing::info!(%error, "IPv6 is unavailable; listening on IPv4 only");
+            cetcd_endpoint::listen((Ipv4Addr::UNSPECIFIED, address.port()).into())
+        }
+        listener => listener,
+    }
+}
+
+fn imports(base: &Base, backups: &Arc<StoredBackups>, leadership: &Arc<dyn Leadership>) -> Result<Arc<Imports>> {
+    let storage = ForImports {
+        backups: Arc::clone(backups),
+        hosts_members: base.settings.runtime.remote()?.is_none(),
+        must_lead: base.settings.backup.url.is_none().then(|| Arc::clone(leadership)),
+    };
+    Ok(Imports::new(Arc::new(storage), base.entropy.as_ref(), base.candidate.is_none()))
 }
 
 fn storage_probe(base: &Base, backups: &Arc<StoredBackups>) -> StorageProbe {
@@ -358,6 +385,7 @@ async fn world(
             window: settings.maintenance.window()?,
             quarantine_retention: settings.recovery.quarantine_retention(),
             replace_after: Some(settings.kubernetes.replace_after),
+            cluster_domain: settings.kubernetes.other_cluster_domain(),
             isolate_expired: settings.charging.on_expiry == OnExpiry::Isolate,
             low_disk: settings.monitor.low_disk(),
             advisories: advisories::load(&settings.etcd.dir()?).into(),

@@ -18,11 +18,34 @@ networks:
     storageClass: ""
     # `service` or `proxy`. `proxy` runs two proxy pods in front of each instance, so that no request fails during planned changes.
     endpoint: service
+    # Give public Services node ports, which some load balancers need. The allowed networks do not protect a node port:
+    # anyone who can reach a node can connect to it, and only the client certificate is then checked.
+    nodePorts: false
+    # A network can also set `members` and `instancePodSettings`, which add to or replace the values below.
     # A subnet can also set `storageClass`, and `nodeZone` to select nodes by the label topology.kubernetes.io/zone.
     subnets:
       - {id: subnet-abcd1234, zone: 1}
       - {id: subnet-abcd2345, zone: 2}
       - {id: subnet-abcd3456, zone: 3}
+# Settings for the pods of all instances: members, proxies and jobs. Labels, annotations and added tolerations are applied in
+# place. Any other change replaces the members one at a time.
+members:
+  tolerations: []
+  nodeSelector: {}
+  affinity: {}
+  priorityClassName: ""
+  # Secrets in the instances' namespace. Example: [{name: registry}]
+  imagePullSecrets: []
+  labels: {}
+  annotations: {}
+  # A numeric user ID, or `platform` to let OpenShift assign one. `auto` is `platform` on OpenShift and 65532 elsewhere.
+  podUser: 65532
+# Let each instance add its own pod settings. Its owner can then use any node and any priority class.
+instancePodSettings: false
+# The access mode of new members' PVCs. If empty, it is ReadWriteOncePod, or ReadWriteOnce before Kubernetes 1.32.
+accessMode: ""
+# The cluster's DNS domain, for the names in server certificates.
+clusterDomain: cluster.local
 # Create the networks' namespaces. Uninstalling the chart keeps them and the instances in them.
 createNamespaces: true
 # How long a member may be unreachable before it is replaced.
@@ -40,7 +63,8 @@ resourceNamespaces: []
 clusterWideResources: null
 # Allow only pods with the label client.cetcd/ID=true to connect to the instance with that ID.
 labelledClients: false
-# Reject manual deletion of a member's pod or PVC, unless it has the label cetcd/may-delete=true. Evictions still work.
+# Reject manual deletion of a member's pod or PVC and of an instance's ConfigMap, unless it has the label
+# cetcd/may-delete=true. Evictions still work.
 protectMembers: false
 
 # The metadata store, in which cetcd keeps its own records.
@@ -60,6 +84,28 @@ store:
   # The size and storage class of the store's PVCs.
   size: 10Gi
   storageClass: ""
+  # The access mode of the store's PVCs. If empty, an existing PVC keeps its mode, and a new one is ReadWriteOncePod, or
+  # ReadWriteOnce before Kubernetes 1.32. With Argo CD, set ReadWriteOnce yourself for a new installation before 1.32.
+  accessMode: ""
+  # Secrets with ca.crt, tls.crt and tls.key for the chart's etcd pods, each from its own CA. If empty, the chart generates
+  # them. The certificates must cover *.RELEASE-store.NAMESPACE.svc, and allow both server and client authentication.
+  clientSecret: ""
+  peerSecret: ""
+  # The resources of each of the chart's etcd pods.
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+  # Options for those pods. Each key replaces the same key of `controlPlane`.
+  pods: {}
+  # The next three values take effect once, and can stay set. See docs/guides/kubernetes.md.
+  # Recover a lost store from its newest copy in backup storage. Use a new name for each recovery, such as the date.
+  recover: ""
+  # When you change `kind`, set this to the previous kind to move the records.
+  migrateFrom: ""
+  # Start with an empty store although members or copies of an earlier one exist. The log of the refused start gives the code.
+  startEmpty: ""
+
+# Stop the service but keep one pod, in which you can run commands such as `cetcd store rotate-key` with `kubectl exec`.
+maintenance: false
 
 backup:
   # Where backups are stored: s3://BUCKET/PREFIX?… or cos://BUCKET/PREFIX?…
@@ -68,8 +114,8 @@ backup:
   # A Secret with CETCD_BACKUP_ACCESS_KEY_ID and CETCD_BACKUP_SECRET_ACCESS_KEY.
   secret: ""
 
-# The chart generates the next two Secrets unless you name your own. Name your own if the chart is rendered without
-# access to the cluster, as Argo CD does.
+# The chart generates the next two Secrets unless you name your own. You must name your own if the chart is rendered
+# without access to the cluster, as Argo CD does.
 # A Secret with master.key, which is 32 random bytes. Keep a copy elsewhere. Backups cannot be read without it.
 masterKeySecret: ""
 # A Secret with ca.crt, tls.crt and tls.key for the API. The certificate must cover RELEASE.NAMESPACE.svc and localhost.
@@ -77,12 +123,35 @@ tlsSecret: ""
 
 # More cetcd settings, as TOML. See docs/settings.md.
 settings: ""
-# The resources of each cetcd pod.
+# The resources of each cetcd container, including init containers and the migration Job. Under a ResourceQuota on limits,
+# add `limits` here and in `store.resources`.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 
+# Options for the chart's own pods: cetcd, the store's etcd pods and the migration Job.
+controlPlane:
+  tolerations: []
+  nodeSelector: {}
+  affinity: {}
+  priorityClassName: ""
+  # Example: [{name: registry}]
+  imagePullSecrets: []
+  labels: {}
+  annotations: {}
+  # A numeric user ID, or `platform` to let OpenShift assign one. With `auto`, existing pods keep their user, and a new
+  # installation uses `platform` on OpenShift and 65532 elsewhere. Do not change it later: the store's files keep their owner.
+  podUser: auto
+
 monitoring:
-  # Create a ServiceMonitor for cetcd and a PodMonitor for the members. Requires the Prometheus Operator.
+  # Create a ServiceMonitor and alerts for cetcd, and a PodMonitor for the members. Requires the Prometheus Operator.
   enabled: false
+  # Labels for these objects, if your Prometheus selects them by label.
+  labels: {}
   # The namespace of your Prometheus. Network policies allow it to scrape the members.
   namespace: monitoring
+  # The URL of that Prometheus, such as http://prometheus-operated.monitoring:9090. If set, an instance can name it in
+  # `MonitorSettings` by `prometheusId`, and cetcd checks that it scrapes every member.
+  prometheusUrl: ""
+  prometheusId: prom-abcd1234
+  # The Prometheus job that discovers the members' pods. If empty, it is the job of the chart's PodMonitor.
+  scrapePool: ""

@@ -1,8 +1,8 @@
 //! The life of an instance: create, list, resize, upgrade, delete.
 
 use crate::structures::{
-    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCondition, EtcdHealthSummary, EtcdSharedHost,
-    EtcdSurvivor, Filter,
+    ChargePrepaidConfig, Etcd, EtcdActivity, EtcdAdvancedSettings, EtcdCaInput, EtcdCondition, EtcdHealthSummary,
+    EtcdSharedHost, EtcdSurvivor, Filter,
 };
 use crate::values::ChargeType;
 
@@ -12,6 +12,7 @@ action! {
     changes CreateEtcdInstance in "etcd" {
         access: Write on NewInstance,
         effects: [
+            CHOOSES_CA by ["ClientCa"],
             OPENS_PUBLIC_ADDRESS by ["AllowedNetworks"],
             SETS_GRAFANA_PASSWORD by ["AdvancedSettings.MonitorSettings.PrometheusCreationParam"],
             USES_PROMETHEUS by ["AdvancedSettings.MonitorSettings.ExistedPrometheusInstanceId"],
@@ -50,6 +51,15 @@ action! {
             /// parameter is a cetcd extension.
             "AllowedNetworks" allowed_networks: Option<Vec<String>> => items(0, 32), length(1, 64),
                 example("[\"10.0.0.0/8\"]");
+            /// Your own CA, to issue the client and server certificates. By default, cetcd generates one. Needs `Https`
+            /// and permission for DescribeEtcdCredentials on all instances. This parameter is a cetcd extension.
+            "ClientCa" client_ca: Option<EtcdCaInput>;
+            /// On Kubernetes: settings for the instance's pods, in the form that ModifyEtcdSettings takes. This parameter
+            /// is a cetcd extension.
+            "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
+            /// On Kubernetes: the storage class of the members' volumes, at most 253 characters. It cannot be changed
+            /// later. If omitted or empty, the class of the subnet or VPC is used. This parameter is a cetcd extension.
+            "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
         }
         response: CreateEtcdInstanceResponse {
             /// ID of the instance.
@@ -138,6 +148,9 @@ action! {
         request: DeleteEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Whether to delete a hibernated instance whose final backup is missing or lacks the last writes. Default:
+            /// false, which refuses the request.
+            "DiscardData" discard_data: Option<bool> => example("false");
         }
         response: DeleteEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -157,7 +170,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
         }
         response: DescribeEtcdHealthResponse {
-            /// True if no problem affects clients or needs an operator. Informational conditions are ignored.
+            /// True if no problem affects clients or needs an operator. Informational conditions are ignored. False for a
+            /// hibernated instance.
             "Healthy" healthy: bool => example("true");
             /// The health conditions.
             "Conditions" conditions: Option<Vec<EtcdCondition>>;
@@ -172,9 +186,16 @@ action! {
             /// The hosts or Kubernetes nodes that run more than one member. Such members fail together, whatever their
             /// zones are.
             "SharedHosts" shared_hosts: Option<Vec<EtcdSharedHost>>;
+            /// `hibernating`, `hibernated` or `waking`. Null for any other instance.
+            "Hibernation" hibernation: Option<String> => values(&["hibernating", "hibernated", "waking"]),
+                example("hibernated");
+            /// Name of the final backup of a hibernated instance. Null if it was skipped or is no longer usable.
+            "FinalBackup" final_backup: Option<String> => example("before-hibernation-2");
+            /// Whether the final backup has every write. False if clients wrote while it was taken. Null without one.
+            "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 
@@ -193,7 +214,7 @@ action! {
             "Instances" instances: Option<Vec<EtcdHealthSummary>>;
         }
         example_request: r#"{"InstanceIds":["etcd-abcd1234"]}"#,
-        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null,"PublicEndpoint":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Instances":[{"InstanceId":"etcd-abcd1234","Healthy":false,"Severity":"warning","Trouble":"1 of 3 members is down","Reason":"member 2 has exited","NextCommand":"cetcd logs etcd-abcd1234","LastBackupAt":"2026-11-23T10:00:00Z","DatabaseSize":20480,"StaleSince":null,"PublicEndpoint":null,"Hibernation":null}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

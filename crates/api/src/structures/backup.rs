@@ -1,5 +1,6 @@
 //! What backups are beyond the published document.
 
+use super::EtcdCaInput;
 use crate::format::Format;
 
 structure! {
@@ -12,7 +13,7 @@ structure! {
         "State" state: String => values(&["pending", "running", "done", "failed", "deleting", "missing"]),
             example("done");
         /// What triggered the backup.
-        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore"]),
+        "Origin" origin: String => values(&["manual", "policy", "before_upgrade", "before_restore", "before_hibernation", "import"]),
             example("manual");
         /// Name of the policy that took the backup. Null if no policy took it.
         "Policy" policy: Option<String> => example("default-backup-policy");
@@ -152,5 +153,13 @@ structure! {
         /// Whether leases longer than five minutes keep their remaining TTL across restarts and leader changes. On by default.
         /// Takes effect from etcd 3.4.31 and 3.5.13.
         "LeaseCheckpoints" lease_checkpoints: Option<bool> => example("true");
+        /// On Kubernetes: the storage class of the members' volumes. Default: that of the original instance, if the VPC is
+        /// the same.
+        "StorageClass" storage_class: Option<String> => length(0, 253), example("ssd");
+        /// On Kubernetes: settings for the pods, in the form that ModifyEtcdSettings takes. Default: those of the original
+        /// instance, if the VPC is the same.
+        "PodSettings" pod_settings: Option<String> => length(0, 16_384), multiline(), example("{}");
+        /// Your own CA, as in CreateEtcdInstance. By default, cetcd generates one, even if the original instance uses yours.
+        "ClientCa" client_ca: Option<EtcdCaInput>;
     }
 }

@@ -3,9 +3,11 @@
 
 mod backup;
 mod billing;
+mod ca;
 mod etcd_users;
 mod health;
 mod identity;
+mod import;
 mod inspect;
 mod instance;
 mod prometheus;
@@ -16,6 +18,7 @@ mod task;
 
 pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer};
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
+pub use ca::{EtcdCa, EtcdCaInput};
 pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};
 pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,
@@ -26,6 +29,7 @@ pub use identity::{
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,
     StrategyInfo, SubAccountInfo,
 };
+pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};

@@ -28,6 +28,9 @@ pub(super) async fn jobs(world: &PrometheusWorld, id: &PrometheusId, owner: Opti
         if owner.is_some_and(|owner| (&owner.account, &owner.region) != (&instance.account, &instance.region)) {
             continue;
         }
+        if status.as_ref().is_some_and(|status| status.expects_no_service()) {
+            continue;
+        }
         jobs.extend(job(world, &instance, &status.unwrap_or_default(), proxy.as_ref()).await?);
     }
     Ok(jobs)
@@ -41,7 +44,8 @@ async fn job(
     proxy: Option<&MetricsProxy>,
 ) -> Result<Option<Job>> {
     let id = instance.id.clone();
-    if !instance.spec.cluster.security.https {
+    // The metrics port of a pod has no TLS.
+    if !instance.spec.cluster.security.https || instance.spec.hosting.kubernetes().is_some() {
         return Ok(Some(Job { instance: id, tls: None }));
     }
     let (authority, ca, common_name) = if is_read_by_proxy(instance, status) {

@@ -91,6 +91,27 @@ conditions! {
         advice: "To count the connections of each client, run `ss -tn dst ENDPOINT | awk '{print $4}' | sort | uniq -c`. Make clients reuse connections, or raise `limits.connections_per_instance`."
             / "用 `ss -tn dst ENDPOINT | awk '{print $4}' | sort | uniq -c` 可查看各客户端的连接数。请让客户端共用连接，或调高 `limits.connections_per_instance`。",
     }
+    /// The namespace of the members has not been deleted.
+    NamespaceKept {
+        Critical, alert: "EtcdNamespaceDeleted", next: "cetcd snapshot list ID",
+        trouble: "the members' namespace was deleted" / "成员所在的命名空间已被删除",
+        advice: "Kubernetes cannot undo this. Run `cetcd snapshot list ID` to see whether the last backup succeeded. To keep the instance, recreate the namespace and the service's Role with `helm upgrade`, then restore a snapshot. Otherwise delete the instance."
+            / "Kubernetes 无法撤销此操作。请用 `cetcd snapshot list ID` 确认最后一次备份是否成功。如需保留实例，请用 `helm upgrade` 重建命名空间和本服务的 Role，再从快照恢复；否则请删除实例。",
+    }
+    /// No member runs on a volume claim that was deleted.
+    ClaimsKept {
+        Critical, alert: "EtcdVolumeClaimDeleted", next: "cetcd status ID",
+        trouble: "a member's volume claim was deleted" / "成员的存储卷声明已被删除",
+        advice: "Do not delete the member's pod: Kubernetes would then destroy the volume. cetcd takes a backup, blocks evictions and moves the member to a new claim. If the move is blocked, fix the cause shown in the reason."
+            / "请勿删除该成员的 Pod，否则 Kubernetes 会销毁存储卷。cetcd 会立即备份、阻止驱逐，并将成员迁移到新的存储卷声明。若迁移受阻，请根据所示原因处理。",
+    }
+    /// Kubernetes has not refused the desired disk size.
+    VolumesExpanded {
+        Warning, alert: "EtcdVolumeNotExpanded", next: "cetcd settings ID --disk-size GB",
+        trouble: "the volumes cannot be expanded" / "存储卷无法扩容",
+        advice: "The members keep their volumes and their quota, and other changes are not blocked. Set `allowVolumeExpansion` on the storage class or raise the storage quota, and the volumes grow within a minute. Or go back to the former size with `cetcd settings ID --disk-size GB`, or with `diskSizeGB` of the EtcdInstance."
+            / "成员的存储卷和配额保持不变，其他变更不受影响。为存储类设置 `allowVolumeExpansion` 或提高存储配额后，存储卷会在一分钟内扩容。也可以用 `cetcd settings ID --disk-size GB` 或 EtcdInstance 的 `diskSizeGB` 改回原容量。",
+    }
     /// The data of every member fits into DiskSize.
     DiskWithinLimit {
         Warning, alert: "EtcdDiskLimitExceeded", next: "cetcd settings ID --disk-size GB",
@@ -273,6 +294,13 @@ conditions! {
         advice: "While the instance is paused, members that exit are not restarted and certificates are not renewed. When you have finished working on it, run `cetcd resume ID`."
             / "暂停期间，退出的成员不会重启，证书也不会续期。人工操作结束后请执行 `cetcd resume ID`。",
     }
+    /// Every member of a hibernated instance still has its data. Other instances do not have this condition.
+    HibernatedDataPresent {
+        Warning, alert: "EtcdHibernatedDataMissing", next: "cetcd wake ID",
+        trouble: "a hibernated member has lost its data" / "休眠中的成员丢失了数据",
+        advice: "Nothing is repaired during hibernation. Run `cetcd wake ID`. If a majority of the members has its data, the others are then replaced automatically. Otherwise `cetcd status ID` shows how to recover."
+            / "休眠期间不会进行修复。请执行 `cetcd wake ID`。若过半成员仍有数据，其余成员随后会被自动替换；否则可用 `cetcd status ID` 查看恢复方法。",
+    }
     /// Nothing is known against its version of etcd.
     VersionSupported {
         Info, alert: "EtcdVersionUnsupported", next: "cetcd upgrade ID",
@@ -293,6 +321,13 @@ conditions! {
         trouble: "a client certificate expires soon" / "有客户端证书即将到期",
         advice: "Clients cannot connect with an expired certificate. Run the command shown in the reason, and give the new files to the clients. If an issued certificate is no longer in use, revoke it with `cetcd credentials revoke ID SERIAL`. The warning clears when the certificate is replaced, is revoked or expires."
             / "证书过期后，客户端将无法连接。请执行原因中给出的命令，并将新文件分发给客户端。若签发的证书已不再使用，可用 `cetcd credentials revoke ID SERIAL` 吊销。证书被替换、吊销或到期后，该警告会自动解除。",
+    }
+    /// The CA that the user supplied is valid and does not expire soon.
+    ClientCaValid {
+        Warning, alert: "EtcdClientCaExpiring", next: "cetcd status ID",
+        trouble: "your CA needs renewing" / "你提供的 CA 需要续期",
+        advice: "cetcd never renews or replaces a CA that you supplied. When it expires, clients cannot connect, and repairs and backups stop. Supply a renewed or new CA with `cetcd credentials rotate ID --client-ca DIR`, or add `--generated-ca` instead to let cetcd manage the CA. Both also work after the expiry."
+            / "cetcd 不会续期或替换你提供的 CA。CA 过期后客户端无法连接，修复和备份也会停止。请用 `cetcd credentials rotate ID --client-ca DIR` 提供续期后的或新的 CA，或改用 `--generated-ca` 交由 cetcd 管理。两种方式在过期后同样可用。",
     }
     /// The certificate in `tls.cert` is not about to expire.
     ApiCertificateValid {

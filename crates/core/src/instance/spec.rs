@@ -12,9 +12,11 @@ use super::{
 };
 use crate::{
     EtcdVersion,
+    hibernation::Hibernate,
     network::OnKubernetes,
     operation::{Operation, Pause},
     owner::Owner,
+    pods::PodSettings,
     task::TaskKind,
     tuning::Tuning,
     window::OwnWindow,
@@ -106,6 +108,15 @@ pub struct ClusterSpec {
     /// The last requested operation.
     #[serde(default)]
     pub operation: Option<Operation>,
+    /// The members are to be stopped, with their data kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hibernate: Option<Hibernate>,
+    /// On Kubernetes: additions to the pod settings of the instance's network.
+    #[serde(default, skip_serializing_if = "PodSettings::is_empty")]
+    pub pod_settings: PodSettings,
+    /// On Kubernetes: the storage class of the members' claims, if it is not that of their subnet or network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub storage_class: Option<String>,
 }
 
 /// Requests and their counters. The status refers to them by number or ID, so they never go back.
@@ -194,6 +205,9 @@ impl ClusterSpec {
             auth: Auth::default(),
             internet: None,
             operation: None,
+            hibernate: None,
+            pod_settings: PodSettings::default(),
+            storage_class: None,
         }
     }
 }

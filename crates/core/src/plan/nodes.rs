@@ -22,12 +22,22 @@ pub(super) fn replace_unreachable(inputs: &Inputs<'_>) -> Option<Plan> {
     inputs.observed.membership.as_ref()?;
     let (record, _) = inputs.observed_members().find(|(record, member)| {
         let Some(Doubt::Unobserved { since, .. }) = member.data.doubt() else { return false };
+        // A hibernated member has no pod, which says nothing about its node.
+        let since = inputs.status.woken_at.map_or(*since, |woken_at| woken_at.max(*since));
         !record.retired
+            && inputs.status.hibernation.is_none()
             && member.serving().is_none()
-            && inputs.now.duration_since(*since) >= after
+            && inputs.now.duration_since(since) >= after
             && membership::others_hold_quorum(inputs, record.ordinal)
     })?;
     Some(Action::RetireMember { ordinal: record.ordinal }.because(inputs.why_down(&[record.ordinal])))
+}
+
+/// Retires a member whose pod settings cannot be changed in place. It serves until its successor has joined.
+pub(super) fn replace_outdated(inputs: &Inputs<'_>) -> Option<Plan> {
+    let ordinal = inputs.observed.drift.as_ref()?.pods.replaceable?;
+    let is_replacing = inputs.status.members.iter().any(|record| record.retired);
+    (!is_replacing).then(|| Action::RetireMember { ordinal }.because(Fact::PodSettingsChanged { ordinal }))
 }
 
 /// Transfers leadership away from a member that is about to be evicted.

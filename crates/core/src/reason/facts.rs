@@ -74,6 +74,16 @@ facts! {
     Requested "a user requested this operation" / "用户请求了此操作",
     NoMemberLeads "the cluster has no leader" / "集群当前没有 Leader",
 
+    // Hibernation.
+    HibernationRequested "a user asked to hibernate the instance" / "用户请求休眠该实例",
+    WakeRequested "a user asked to wake the instance" / "用户请求唤醒该实例",
+    HibernationNeedsBackup "a final backup is needed before the members stop" / "停止成员之前需要创建最终备份",
+    HibernationAwaitsSnapshot "a snapshot is being taken, and must finish before the members stop" / "正在创建快照，完成后才会停止成员",
+    ClaimBlocksHibernation { ordinal: u32 }
+        "the volume claim of member {ordinal} is being deleted, so removing its pod would destroy its data"
+        / "成员 {ordinal} 的存储卷声明正在被删除，移除其 Pod 会销毁数据",
+    HibernatedDataMissing { ordinal: u32 } "the data of member {ordinal} is missing" / "成员 {ordinal} 的数据已不存在",
+
     // Versions.
     VersionEndOfLife { version: EtcdVersion, source: String }
         "etcd {version} has reached end of life and gets no more fixes ({source})" / "etcd {version} 已停止维护（{source}）",
@@ -142,7 +152,37 @@ facts! {
     // Orchestrators and their nodes.
     ObjectsDiffer { objects: String }
         "some Kubernetes objects differ from the desired state: {objects}" / "部分 Kubernetes 对象与期望状态不符：{objects}",
+    ClaimDeleted { ordinal: u32 }
+        "the volume claim of member {ordinal} was deleted, and its data lasts only as long as its pod"
+        / "成员 {ordinal} 的存储卷声明已被删除，其 Pod 一旦删除，数据即丢失",
+    NamespaceDeleted { namespace: String }
+        "the namespace {namespace} was deleted, which destroys all members and their volumes"
+        / "命名空间 {namespace} 已被删除，所有成员及其存储卷都将随之销毁",
+    EmergencyBackup { snapshot: String } "the backup {snapshot} was requested" / "已发起备份 {snapshot}",
+    MovingToNewClaims "a member with a new claim is being added as a replacement" / "正在添加使用新存储卷声明的成员来替换",
+    MoveIsPaused { instance: String }
+        "no member is replaced while the instance is paused: run `cetcd resume {instance}`"
+        / "实例暂停期间不会替换成员，请执行 `cetcd resume {instance}`",
+    MoveNeedsQuorum
+        "no member can be replaced without quorum: bring the members back, or delete their pods to give up their data"
+        / "没有法定人数时无法替换成员：请恢复这些成员，或删除其 Pod 以放弃数据",
+    MoveAwaitsPod { error: String }
+        "the replacement needs room and quota for one more pod and volume, and is not running yet: {error}"
+        / "替换成员需要额外一个 Pod 和存储卷的资源与配额，目前尚未运行：{error}",
+    MemberHasNewAddress { ordinal: u32, address: String }
+        "the Service of member {ordinal} was recreated with the address {address}" / "成员 {ordinal} 的 Service 已重建，新地址为 {address}",
+    EndpointHasNewAddress { address: String }
+        "the Service of the endpoint was recreated with the address {address}" / "入口的 Service 已重建，新地址为 {address}",
+    ExpansionPending { gb: u32 } "the volume claims have not been expanded to {gb} GB yet" / "存储卷声明尚未扩容到 {gb} GB",
+    ExpansionRefused { gb: u32, error: String }
+        "Kubernetes refused to expand the volumes to {gb} GB: {error}" / "Kubernetes 拒绝将存储卷扩容到 {gb} GB：{error}",
+    NoVolumeHasGrown { former: u32 }
+        "no volume has grown, so the disk size can be set back to {former} GB" / "尚无存储卷完成扩容，因此可以将磁盘容量改回 {former} GB",
     MemberUnobserved { ordinal: u32, doubt: Doubt } "member {ordinal}: {doubt}" / "成员 {ordinal}：{doubt}",
+    PodRefused { ordinal: u32 }
+        "member {ordinal} cannot start until Kubernetes admits its pod and its claim" / "在 Kubernetes 接受成员 {ordinal} 的 Pod 和 PVC 之前，该成员无法启动",
+    PodSettingsChanged { ordinal: u32 }
+        "the pod settings of member {ordinal} have changed" / "成员 {ordinal} 的 Pod 设置已变更",
     NodeIsDrained { ordinal: u32 }
         "the node of member {ordinal} is cordoned, or its pod is being evicted" / "成员 {ordinal} 所在节点已被封锁，或其 Pod 正被驱逐",
 
@@ -363,6 +403,12 @@ facts! {
 
     // Certificates and authentication.
     AuthorityNotValid "the CA certificate has expired or is not valid yet" / "CA 证书已过期或尚未生效",
+    UserCaExpires { until: Timestamp, instance: String }
+        "your CA, or one of its issuers, expires at {until}, and cetcd cannot renew it. Supply a renewed or new CA with `cetcd credentials rotate {instance} --client-ca DIR`"
+        / "你提供的 CA 或其上级 CA 将于 {until} 到期，cetcd 无法为其续期。请用 `cetcd credentials rotate {instance} --client-ca DIR` 提供续期后的或新的 CA",
+    UserCaNotValid { from: Timestamp, until: Timestamp, instance: String }
+        "your CA, or one of its issuers, is valid only from {from} to {until}, so clients cannot connect. Check the server's clock, or supply a valid CA with `cetcd credentials rotate {instance} --client-ca DIR`"
+        / "你提供的 CA 或其上级 CA 仅在 {from} 至 {until} 期间有效，客户端因此无法连接。请检查服务器的时钟，或用 `cetcd credentials rotate {instance} --client-ca DIR` 提供有效的 CA",
     TrustsInvalidAuthority { ordinal: u32 }
         "member {ordinal} was started with a CA certificate that is no longer valid, and must restart to load the renewed one"
         / "成员 {ordinal} 启动时加载的 CA 证书已失效，需要重启才能加载续期后的证书",

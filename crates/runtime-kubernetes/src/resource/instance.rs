@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use cetcd_api::Code;
 use cetcd_core::{Instance, owner::Owner};
+use cetcd_pki::CheckedCa;
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::{
     Error, Round, backup, connection, events,
-    requests::{self, Current, Request, Source, Timing},
+    requests::{self, Ca, Current, Request, Source, Timing},
     schema::{BackupPhase, Bootstrap, DeletionPolicy, EtcdInstance, InstanceStatus},
     status::{self, NOT_SERVED, Report},
     text,
@@ -25,10 +26,15 @@ const UNKNOWN: &str = "unknown";
 /// An unchanged status is written this often.
 const HEARTBEAT: Duration = Duration::from_secs(60);
 
+/// How often a CA that the instance already has is compared again.
+const RECHECK_CA: Duration = Duration::from_secs(10);
+
 /// What is remembered about a resource between rounds. It only saves requests.
 #[derive(Default)]
 pub struct Memory {
     status_written_at: Option<Instant>,
+    /// When the instance last had the resource's CA, and the resource's generation at that time.
+    ca_checked: Option<(Instant, Option<i64>)>,
     pub connection: connection::Memory,
     pub events: events::Memory,
 }
@@ -109,8 +115,10 @@ impl<'a> Reconciler<'a> {
     async fn create(self) -> Result<(), Error> {
         // Nothing is created for a resource whose Secrets are missing.
         self.password().await?;
+        let ca = self.ca().await?;
         let source = self.resource.spec.bootstrap.as_ref().map(|bootstrap| self.source(bootstrap)).transpose()?;
-        self.send(requests::creation(self.resource, &self.round.kubernetes.0.options, source.as_ref())?).await
+        self.send(requests::creation(self.resource, &self.round.kubernetes.0.options, source.as_ref(), ca.as_ref())?)
+            .await
     }
 
     /// Resolves names only. The service checks that the snapshot belongs to this namespace.
@@ -161,6 +169,33 @@ impl<'a> Reconciler<'a> {
         Ok((!self.round.api.is_root_password(instance, &password).await?).then_some(password))
     }
 
+    async fn ca(self) -> Result<Option<Ca>, Error> {
+        let Some(name) = &self.resource.spec.tls.ca_secret else { return Ok(None) };
+        let field = "tls.caSecret";
+        let [certificate, key, root] = self.read_secret(field, name, ["tls.crt", "tls.key", "ca.crt"]).await?;
+        let missing = |key| Error::Missing { field, missing: format!("the key {key} of the Secret {name}") };
+        let (certificate, key) =
+            (certificate.ok_or_else(|| missing("tls.crt"))?, key.ok_or_else(|| missing("tls.key"))?);
+        Ok(Some(Ca { certificate, key, root }))
+    }
+
+    /// An unusable CA counts as new, so that the API explains what is wrong with it.
+    async fn new_ca(self, instance: &Instance, memory: &mut Memory) -> Result<Option<Ca>, Error> {
+        let generation = self.resource.metadata.generation;
+        if memory.ca_checked.is_some_and(|(at, checked)| at.elapsed() < RECHECK_CA && checked == generation) {
+            return Ok(None);
+        }
+        let Some(ca) = self.ca().await? else { return Ok(None) };
+        let known = self.call("DescribeEtcdCertificates", json!({ "InstanceId": instance.id })).await?;
+        let (root, now) = (ca.root.as_deref().unwrap_or_default(), self.round.kubernetes.0.clock.now());
+        let checked = CheckedCa::read(&ca.certificate, &ca.key, root, now);
+        if checked.is_ok_and(|checked| checked.chain_fingerprint == text(&known["RequestedCaFingerprint"])) {
+            memory.ca_checked = Some((Instant::now(), generation));
+            return Ok(None);
+        }
+        Ok(Some(ca))
+    }
+
     /// The instance's phase, endpoint, version and conditions.
     async fn observe(self, instance: &Instance) -> Result<Report, Error> {
         let listed = self.call("DescribeEtcdInstances", json!({ "InstanceIds": [instance.id] })).await?;
@@ -187,7 +222,7 @@ impl<'a> Reconciler<'a> {
             return Ok(report);
         }
         let has_served = !["creating", "restoring"].contains(&report.status.phase.as_str());
-        self.change(instance, &mut report).await;
+        self.change(instance, &mut report, memory).await;
         let secret = self.keep_secret(instance, has_served, &mut memory.connection).await;
         report.refusal = report.refusal.or(secret.err());
         let address = self.keep_address(instance, &mut report, &mut memory.connection).await;
@@ -219,21 +254,36 @@ impl<'a> Reconciler<'a> {
     }
 
     /// Sends the first change that the service accepts. A refused change is reported, and does not block the others.
-    async fn change(self, instance: &Instance, report: &mut Report) {
+    async fn change(self, instance: &Instance, report: &mut Report, memory: &mut Memory) {
         let api = self.round.api;
         let is_idle = !api.is_changing(&instance.id) && ["running", "abnormal"].contains(&report.status.phase.as_str());
         let new_password = self.new_password(instance).await.unwrap_or_else(|error| {
             report.refusal = Some(error);
             None
         });
+        let new_ca = self.new_ca(instance, memory).await.unwrap_or_else(|error| {
+            report.refusal.get_or_insert(error);
+            None
+        });
+        let storage_class = &self.resource.spec.storage_class;
+        if storage_class.is_some() && *storage_class != instance.spec.cluster.storage_class {
+            report.refusal.get_or_insert(Error::StorageClassDiffers);
+        }
         let policy = api.default_policy(&instance.id);
-        let current = Current { instance, policy: policy.as_deref(), new_password: new_password.as_deref() };
+        let current = Current {
+            instance,
+            policy: policy.as_deref(),
+            new_password: new_password.as_deref(),
+            new_ca: new_ca.as_ref(),
+        };
         let changes = requests::changes(&self.resource.spec, current);
         report.is_pending = !changes.is_empty();
         for request in changes.into_iter().filter(|request| is_idle || request.timing != Timing::Idle) {
             let may_wait = !is_idle && request.timing == Timing::Early;
             match self.send(request).await {
-                Ok(()) if is_idle => return "updating".clone_into(&mut report.status.phase),
+                Ok(()) if is_idle || report.status.phase == "hibernated" => {
+                    return "updating".clone_into(&mut report.status.phase);
+                }
                 Ok(()) => return,
                 Err(error) if may_wait && is_denial(&error) => {}
                 Err(error) => report.refusal = report.refusal.take().or(Some(error)),

@@ -11,8 +11,10 @@ use cetcd_core::{
     backup::{DEFAULT_POLICY, Policy},
     network::Vpc,
     owner::Field,
+    pods::PodSettings,
     window::OwnWindow,
 };
+use serde::Serialize;
 use serde_json::{Map, Value, json};
 
 use super::{
@@ -46,6 +48,17 @@ pub struct Current<'a> {
     pub policy: Option<&'a Policy>,
     /// The password in the resource's Secret, if the instance does not have it yet.
     pub new_password: Option<&'a str>,
+    /// The CA in the resource's Secret, if the instance does not have it yet.
+    pub new_ca: Option<&'a Ca>,
+}
+
+/// A user's CA in PEM, in the form of the parameter `ClientCa`.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Ca {
+    pub certificate: String,
+    pub key: String,
+    pub root: Option<String>,
 }
 
 /// A snapshot to bootstrap from.
@@ -77,13 +90,19 @@ fn network<'a>(resource: &EtcdInstance, options: &'a Options) -> Result<&'a Vpc,
 }
 
 /// The request that creates the instance. Settings that it cannot carry follow as [`changes`].
-pub fn creation(resource: &EtcdInstance, options: &Options, source: Option<&Source>) -> Result<Request, Error> {
+pub fn creation(
+    resource: &EtcdInstance,
+    options: &Options,
+    source: Option<&Source>,
+    ca: Option<&Ca>,
+) -> Result<Request, Error> {
     let (spec, vpc) = (&resource.spec, network(resource, options)?);
     let all_subnets = || vpc.subnets.iter().map(|subnet| subnet.id.clone()).collect();
     let subnets = spec.subnet_ids.clone().unwrap_or_else(all_subnets);
     let mut parameters = json!({
         "Name": resource.name(), "VpcId": vpc.id, "ServiceSubnetId": subnets.first(), "SubnetIds": subnets,
         "EtcdVersion": spec.version, "Size": spec.size, "DiskSize": spec.disk_size_gb,
+        "StorageClass": spec.storage_class, "PodSettings": spec.pods.as_ref().map(Value::to_string), "ClientCa": ca,
     });
     let domains = service_names(resource, options).join(",");
     let Some(Source { instance_id, snapshot }) = source else {
@@ -124,7 +143,7 @@ pub fn add_names(instance: &Instance, names: &[String]) -> Option<Request> {
 
 /// Every request that is still needed to bring the instance to `spec`, in the order in which to send them.
 pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
-    let Current { instance, policy, new_password } = current;
+    let Current { instance, policy, new_password, new_ca } = current;
     let has = &instance.spec.cluster;
     let mut all = Vec::new();
     let mut add = |timing, action, mut parameters: Value| {
@@ -132,6 +151,9 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
         all.push(Request { action, parameters, timing });
     };
 
+    if spec.hibernate == Some(false) && has.hibernate.is_some() {
+        add(Timing::Any, "WakeEtcdInstance", json!({}));
+    }
     let window = instance.spec.meta.window.as_ref().map_or("", OwnWindow::as_str);
     if let Some(wanted) = spec.maintenance_window.as_ref().filter(|wanted| *wanted != window) {
         add(Timing::Any, "ModifyEtcdSettings", json!({ "MaintenanceWindow": wanted }));
@@ -148,6 +170,15 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
         }
         (Some(false), true) => add(Timing::Idle, "DisableEtcdAuth", json!({})),
         _ => {}
+    }
+    if let Some(ca) = new_ca {
+        // No task can finish while the present CA is expired.
+        add(Timing::Early, "RotateEtcdCredentials", json!({ "ClientCa": ca }));
+    }
+    let pods = spec.pods.as_ref().map(Value::to_string);
+    if let Some(pods) = pods.filter(|pods| !PodSettings::parse(pods).is_ok_and(|pods| pods == has.pod_settings)) {
+        // A task may be waiting for pods that cannot be scheduled with the present settings.
+        add(Timing::Early, "ModifyEtcdSettings", json!({ "PodSettings": pods }));
     }
     if let Some(ids) = spec.subnet_ids.as_ref().filter(|ids| **ids != has.subnet_ids) {
         add(Timing::Idle, "ModifyEtcdAttribute", json!({ "SubnetIds": ids }));
@@ -180,6 +211,10 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
     }
     if !spec.version.parse::<EtcdVersion>().is_ok_and(|version| version == has.version) {
         add(Timing::Idle, "UpgradeEtcdInstance", json!({ "EtcdVersion": spec.version }));
+    }
+    // Last, because a hibernated instance accepts no other change.
+    if spec.hibernate == Some(true) && has.hibernate.is_none() {
+        add(Timing::Idle, "HibernateEtcdInstance", json!({}));
     }
     all
 }

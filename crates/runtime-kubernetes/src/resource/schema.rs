@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, ObjectMeta, Time};
 use kube::api::{ApiResource, DynamicObject, GroupVersionKind};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
-use serde_json::json;
+use serde_json::{Value, json};
 
 const GROUP: &str = "cetcd.io";
 const VERSION: &str = "v1alpha1";
@@ -91,15 +91,19 @@ pub struct InstanceSpec {
     pub size: Option<i64>,
     #[serde(rename = "diskSizeGB")]
     pub disk_size_gb: Option<i64>,
+    pub storage_class: Option<String>,
     pub vpc_id: Option<String>,
     pub subnet_ids: Option<Vec<String>>,
     pub resources: Option<Resources>,
+    pub pods: Option<Value>,
     pub compaction: Option<Compaction>,
     pub tuning: Tuning,
     pub auth: Option<Auth>,
+    pub tls: Tls,
     pub backup: Schedule,
     pub maintenance_window: Option<String>,
     pub bootstrap: Option<Bootstrap>,
+    pub hibernate: Option<bool>,
     pub deletion_policy: DeletionPolicy,
 }
 
@@ -144,6 +148,12 @@ pub struct Auth {
 pub struct SecretKey {
     pub name: String,
     pub key: String,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Tls {
+    pub ca_secret: Option<String>,
 }
 
 /// The default backup policy.

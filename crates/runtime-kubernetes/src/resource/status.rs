@@ -81,6 +81,7 @@ impl Report {
         let ready = match (&self.refusal, self.status.phase.as_str()) {
             (Some(error), _) => conditions.make(READY, false, reason(error), &error.to_string()),
             (None, "running") if !self.is_pending => conditions.make(READY, true, "Running", ""),
+            (None, "hibernated") => conditions.make(READY, false, "Hibernated", "The members are stopped."),
             (None, "abnormal" | "isolated") => conditions.make(READY, false, "Degraded", &trouble),
             (None, _) => conditions.make(READY, false, "Progressing", &trouble),
         };

@@ -31,8 +31,14 @@ pub(crate) enum Intent {
         /// Whether authentication is known to be on already, so that `EnableAuth` only confirms it.
         auth_is_on: bool,
     },
+    /// It carries pod settings, which may correct those that the open task is waiting for.
+    PodSettings,
     /// It replaces a failing task of this kind, which ends with this reason.
     Corrects(TaskKind, Fact),
+    /// It replaces a user's CA that has expired. No task can finish before that.
+    ReplacesExpiredCa,
+    /// It hibernates or wakes the instance, and replaces an open task that does either.
+    Hibernation,
     /// A disaster recovery.
     Rescue(Rescue),
 }
@@ -61,6 +67,16 @@ pub(crate) struct Gate {
     open: Option<Record<Task>>,
     is_withdrawn: bool,
     txn: Txn,
+}
+
+/// Whether the request changes only the pod settings, and `task` creates the instance or changes them too. A creation
+/// cannot be cancelled, so it would otherwise wait forever for pods that cannot be scheduled.
+fn corrects_pod_settings(task: &Task, current: &Spec, wanted: &Spec) -> bool {
+    let mut expected = current.clone();
+    expected.cluster.pod_settings.clone_from(&wanted.cluster.pod_settings);
+    let sets_them = task.generation == 1
+        || task.before.as_ref().is_some_and(|before| before.cluster.pod_settings != current.cluster.pod_settings);
+    sets_them && !current.requests.deleting && expected.is_same_but_for_meta(wanted)
 }
 
 impl Service {
@@ -122,6 +138,12 @@ impl Service {
                 Fact::OvertakenByAnotherRestore
             }
             Intent::Rescue(Rescue::Restore) => Fact::OvertakenByRestore,
+            Intent::ReplacesExpiredCa => return Ok((Admission::Joins, txn)),
+            Intent::Hibernation if matches!(task.kind, TaskKind::HibernateInstance | TaskKind::WakeInstance) => {
+                // Cancelling the new task leads back to the request that it replaces.
+                task.before = None;
+                if wanted.cluster.hibernate.is_some() { Fact::HibernationRequested } else { Fact::WakeRequested }
+            }
             Intent::Corrects(kind, why) if is_stuck(kind) => why,
             // Cancelling a change of attributes reverts the password, so a password cannot join one.
             Intent::Password { .. } if is_stuck(TaskKind::ModifyAttribute) => Fact::OvertakenByPassword,
@@ -130,7 +152,16 @@ impl Service {
                 let joins = only_supplies_password(&instance.spec, wanted, auth_is_on || is_awaited);
                 return if joins { Ok((Admission::Joins, txn)) } else { Err(busy(&task)) };
             }
-            Intent::Change | Intent::Password { .. } | Intent::Corrects(..) => return Err(busy(&task)),
+            Intent::PodSettings if corrects_pod_settings(&task, &instance.spec, wanted) => {
+                return Ok((Admission::Joins, txn));
+            }
+            Intent::Change
+            | Intent::PodSettings
+            | Intent::Password { .. }
+            | Intent::Corrects(..)
+            | Intent::Hibernation => {
+                return Err(busy(&task));
+            }
         };
         // A state that could not be reached is nothing to go back to.
         let before = task.before.take().filter(|_| !is_rescue).unwrap_or_else(|| Box::new(instance.spec));
@@ -157,7 +188,10 @@ impl Service {
 fn could_block(task: &Task, rescue: Rescue) -> bool {
     match task.kind {
         _ if rescue == Rescue::Delete => false,
-        TaskKind::UpgradeInstance | TaskKind::ModifyConfiguration | TaskKind::EnableInternet => true,
+        TaskKind::UpgradeInstance
+        | TaskKind::ModifyConfiguration
+        | TaskKind::EnableInternet
+        | TaskKind::HibernateInstance => true,
         // Its new members may have no addresses.
         TaskKind::ResizeInstance | TaskKind::ModifyAttribute => {
             task.steps.iter().any(|step| step.name == StepName::PrepareEnv && step.state == StepState::Failed)
@@ -168,7 +202,8 @@ fn could_block(task: &Task, rescue: Rescue) -> bool {
         | TaskKind::RecoverInstance
         | TaskKind::CreateSnapshot
         | TaskKind::RotateCredentials
-        | TaskKind::DisableInternet => false,
+        | TaskKind::DisableInternet
+        | TaskKind::WakeInstance => false,
     }
 }
 

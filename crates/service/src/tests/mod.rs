@@ -21,6 +21,7 @@ mod ending_access;
 mod etcd_users;
 mod events;
 mod health;
+mod hibernation;
 mod inspect;
 mod instances;
 mod internet;
@@ -42,6 +43,7 @@ mod snapshots;
 mod stale;
 mod tasks;
 mod usage;
+mod user_ca;
 
 use std::{
     collections::HashMap,

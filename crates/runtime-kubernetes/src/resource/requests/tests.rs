@@ -46,6 +46,10 @@ fn options() -> Options {
     }
 }
 
+fn ca() -> Ca {
+    Ca { certificate: "certificate".to_owned(), key: "key".to_owned(), root: None }
+}
+
 fn every_field() -> Value {
     json!({
         "size": 3, "diskSizeGB": 30, "subnetIds": ["subnet-one"], "resources": { "cpu": 2, "memoryGiB": 4 },
@@ -56,7 +60,8 @@ fn every_field() -> Value {
         },
         "auth": { "enabled": true, "rootPasswordSecret": { "name": "root", "key": "password" } },
         "backup": { "intervalSeconds": 600, "keepLast": 3, "keepHourly": 1, "keepDaily": 7, "keepWeekly": 4 },
-        "maintenanceWindow": "02:00-05:00",
+        "maintenanceWindow": "02:00-05:00", "storageClass": "fast", "pods": { "nodeSelector": { "disk": "ssd" } },
+        "tls": { "caSecret": "team-ca" }, "hibernate": true,
     })
 }
 
@@ -68,7 +73,7 @@ fn checked(request: Request) -> Request {
 }
 
 fn requests(spec: Value, instance: &Instance, policy: Option<&Policy>, new_password: Option<&str>) -> Vec<Request> {
-    let current = Current { instance, policy, new_password };
+    let current = Current { instance, policy, new_password, new_ca: None };
     changes(&resource("shop", spec).spec, current).into_iter().map(checked).collect()
 }
 
@@ -83,15 +88,17 @@ fn every_field_becomes_a_valid_request() {
         ("ModifyEtcdSettings", Timing::Any),
         ("ModifyEtcdSnapshotRetention", Timing::Any),
         ("ModifyEtcdAttribute", Timing::Idle),
+        ("ModifyEtcdSettings", Timing::Early),
         ("ModifyEtcdAttribute", Timing::Idle),
         ("ModifyEtcdSettings", Timing::Idle),
         ("ModifyEtcdConfiguration", Timing::Idle),
         ("ModifyEtcdSettings", Timing::Idle),
         ("ResizeEtcdInstance", Timing::Idle),
+        ("HibernateEtcdInstance", Timing::Idle),
     ];
     assert_eq!(actions(&all), expected);
     // The resize is a task of its own.
-    assert_eq!(all[5].parameters["InstanceConfig"], json!({ "Cpu": 2, "Mem": 4, "Size": 1 }));
+    assert_eq!(all[6].parameters["InstanceConfig"], json!({ "Cpu": 2, "Mem": 4, "Size": 1 }));
 }
 
 #[test]
@@ -111,14 +118,17 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
         lease_checkpoints: Some(false),
     };
     has.auth.enabled = Some(true);
+    has.pod_settings = PodSettings::parse(r#"{"nodeSelector": {"disk": "ssd"}}"#).unwrap();
+    has.hibernate = Some(cetcd_core::hibernation::Hibernate { skip_backup: false });
     (policy.settings.interval_seconds, policy.settings.max_count) = (600, 3);
     policy.tiers = cetcd_core::backup::Tiers { hourly: 1, daily: 7, weekly: 4 };
     for spec in [every_field(), json!({})] {
         assert_eq!(actions(&requests(spec, &instance, Some(&policy), None)), []);
     }
 
-    let off = json!({ "auth": { "enabled": false }, "compaction": { "mode": "none" }, "backup": { "keepLast": 9 } });
+    let off = json!({ "hibernate": false, "auth": { "enabled": false }, "compaction": { "mode": "none" }, "backup": { "keepLast": 9 } });
     let expected = [
+        ("WakeEtcdInstance", Timing::Any),
         ("ModifyEtcdSnapshotPolicy", Timing::Any),
         ("DisableEtcdAuth", Timing::Idle),
         ("ModifyEtcdConfiguration", Timing::Idle),
@@ -131,6 +141,13 @@ fn values_equal_to_the_defaults_restart_nothing() {
     let spec =
         json!({ "tuning": { "maxTxnOps": 128 }, "compaction": { "mode": "none" }, "auth": { "enabled": false } });
     assert_eq!(actions(&requests(spec, &instance(), None, None)), []);
+}
+
+#[test]
+fn a_new_ca_starts_a_rotation() {
+    let current = Current { instance: &instance(), policy: None, new_password: None, new_ca: Some(&ca()) };
+    let all: Vec<_> = changes(&resource("shop", json!({})).spec, current).into_iter().map(checked).collect();
+    assert_eq!(actions(&all), [("RotateEtcdCredentials", Timing::Early)]);
 }
 
 #[test]
@@ -167,11 +184,11 @@ fn only_resource_namespaces_may_use_other_networks() {
 fn a_new_instance_has_the_names_of_its_service() {
     let names = "orders,orders.shop,orders.shop.svc,orders.shop.svc.cluster.local";
     let resource = resource("shop", every_field());
-    let empty = checked(creation(&resource, &options(), None).unwrap());
+    let empty = checked(creation(&resource, &options(), None, Some(&ca())).unwrap());
     assert_eq!(empty.parameters["AdvancedSettings"]["CustomDomains"], names);
 
     let source = Source { instance_id: "etcd-abcd1234".to_owned(), snapshot: "monday".to_owned() };
-    let restored = checked(creation(&resource, &options(), Some(&source)).unwrap());
+    let restored = checked(creation(&resource, &options(), Some(&source), Some(&ca())).unwrap());
     assert_eq!(restored.action, "RestoreEtcdSnapshot");
     assert_eq!(restored.parameters["NewInstance"]["CustomDomains"], names);
 }

@@ -26,10 +26,21 @@ use crate::{
         converge::ChangeOptions,
     },
     handlers::{
-        instances::{create::Wanted, parameters, settings::Settings},
+        credentials::user_ca::RequestedCa,
+        instances::{create::Wanted, parameters, pods, settings::Settings},
         monitoring::selection::Watch,
     },
 };
+
+/// The sources of a new instance's desired state, other than the request.
+pub(super) struct Origins {
+    /// A version that can read the snapshot.
+    pub version: EtcdVersion,
+    /// The snapshot's size.
+    pub bytes: u64,
+    /// The desired state of the instance that the snapshot was taken from.
+    pub like: Option<Spec>,
+}
 
 impl Handler<RestoreEtcdSnapshot> for Service {
     /// Of another account no snapshot is found unless it is shared, of another region than the request's none at all.
@@ -41,7 +52,10 @@ impl Handler<RestoreEtcdSnapshot> for Service {
         let source =
             InstanceId::parse(&request.instance_id).ok_or_else(|| Error::instance_not_found(&request.instance_id))?;
         self.require_same_namespace(context, &source)?;
-        if request.new_instance.is_some() {
+        let mut client_ca = None;
+        if let Some(target) = &request.new_instance {
+            let there = Context { region: region_of(target, context).into(), ..context.clone() };
+            client_ca = self.ca_of_new_instance(&there, target.client_ca.as_ref(), "NewInstance.ClientCa")?;
             // The copy gets a new ID, so no statement about the source will apply to it.
             context.require_effect(Effect::COPIES_DATA, &context.instance(source.as_str()))?;
         }
@@ -67,7 +81,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
                 self.restore_in_place(context, &source, contents, &restore).await?;
                 source
             }
-            Some(target) => self.restore_to_new(context, target, contents, restore).await?,
+            Some(target) => self.restore_to_new(context, target, contents, restore, client_ca).await?,
         };
         Ok(RestoreEtcdSnapshotResponse { instance_id: instance_id.into() })
     }
@@ -135,7 +149,7 @@ impl Service {
 
     /// The VPC, the members' subnets and the endpoint's subnet. Each is as requested, else as in the original if that fits
     /// the request and still exists, else the default of `cetcd create`.
-    fn network_of(
+    pub(super) fn network_of(
         &self,
         region: &str,
         target: &EtcdRestoreTarget,
@@ -162,46 +176,59 @@ impl Service {
         Ok((vpc_id, subnets, service))
     }
 
-    async fn restore_to_new(
-        &self,
-        context: &Context,
-        target: &EtcdRestoreTarget,
-        contents: &Contents,
-        restore: Restore,
-    ) -> Result<InstanceId, Error> {
-        let region = target.region.as_deref().filter(|region| !region.is_empty()).unwrap_or(&context.region);
+    /// The context in the new instance's region. Fails if the caller may not create an instance there.
+    pub(super) fn destination(&self, context: &Context, target: &EtcdRestoreTarget) -> Result<Context, Error> {
+        let region = region_of(target, context);
         if !self.regions.iter().any(|known| known == region) {
             return Err(Error::wrong_value(region, "NewInstance.Region").expected_one_of(self.regions.as_slice()));
         }
         let there = Context { region: region.into(), ..context.clone() };
         there.require(&there.instance("*"))?;
         there.require_effect(Effect::CREATES_INSTANCE, &there.instance("*"))?;
+        Ok(there)
+    }
+
+    pub(super) fn requested_version(&self, target: &EtcdRestoreTarget) -> Result<Option<EtcdVersion>, Error> {
+        let text = target.etcd_version.as_deref().filter(|text| !text.is_empty());
+        text.map(|text| parameters::version(text, &self.offered())).transpose()
+    }
+
+    async fn restore_to_new(
+        &self,
+        context: &Context,
+        target: &EtcdRestoreTarget,
+        contents: &Contents,
+        restore: Restore,
+        client_ca: Option<RequestedCa>,
+    ) -> Result<InstanceId, Error> {
+        let there = self.destination(context, target)?;
         let like = self.original(context, &restore.source, contents);
-        let spec = self.spec_of(&there, target, contents, like, restore)?;
+        let inherited =
+            || like.as_ref().map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone());
+        let version = self.requested_version(target)?.unwrap_or_else(inherited);
+        check_version(contents, &version)?;
+        let spec = self.spec_of(&there, target, Origins { version, bytes: contents.bytes, like }, Some(restore))?;
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
         let like = spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
         let like = like.unwrap_or_default();
-        let watch = if self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
-        let wanted = Wanted { spec, backup_password: None, watch };
+        let in_pods =
+            self.networks.vpc(&there.region, &spec.cluster.vpc_id).is_some_and(|vpc| vpc.on_kubernetes().is_some());
+        let can_scrape = in_pods || self.pods_only_prometheus(&spec).is_none();
+        let watch = if can_scrape && self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
+        let wanted = Wanted { spec, backup_password: None, watch, client_ca };
         self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot).await
     }
 
     /// The desired state of the new instance: as requested, else as in the original, else the default.
-    fn spec_of(
+    pub(super) fn spec_of(
         &self,
         there: &Context,
         target: &EtcdRestoreTarget,
-        contents: &Contents,
-        like: Option<Spec>,
-        restore: Restore,
+        Origins { version, bytes, like }: Origins,
+        restore: Option<Restore>,
     ) -> Result<Spec, Error> {
         let like = like.as_ref();
         let (vpc_id, subnet_ids, service_subnet_id) = self.network_of(&there.region, target, like)?;
-        let version = match target.etcd_version.as_deref().filter(|text| !text.is_empty()) {
-            Some(text) => parameters::version(text, &self.offered())?,
-            None => like.map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone()),
-        };
-        check_version(contents, &version)?;
         let size = match (target.size, like) {
             (Some(size), _) => parameters::size(size, "NewInstance.Size")?,
             (None, Some(spec)) => spec.cluster.size,
@@ -209,9 +236,19 @@ impl Service {
         };
         let mut base = like.cloned().unwrap_or_else(|| Spec::new(version.clone()));
         Settings::try_from(target)?.apply(&mut base)?;
+        // Storage classes and nodes belong to a network.
+        let is_same_network = base.cluster.vpc_id == vpc_id;
+        base.cluster.storage_class.take_if(|_| !is_same_network);
+        if !is_same_network || !self.allows_pod_settings(&there.region, &vpc_id) {
+            base.cluster.pod_settings = cetcd_core::pods::PodSettings::default();
+        }
+        base.cluster.storage_class = pods::storage_class(target.storage_class.clone())?.or(base.cluster.storage_class);
+        if let Some(settings) = &target.pod_settings {
+            base.cluster.pod_settings = pods::settings(settings)?;
+        }
         // A database that is full is a little larger than its quota, and no storage is large enough for it.
-        if base.quota_bytes() < contents.bytes.min(LARGEST_QUOTA) {
-            return Err(too_small(base.cluster.disk_size_gb, contents.bytes));
+        if base.quota_bytes() < bytes.min(LARGEST_QUOTA) {
+            return Err(too_small(base.cluster.disk_size_gb, bytes));
         }
         Ok(Spec {
             meta: Meta {
@@ -225,6 +262,7 @@ impl Service {
             },
             cluster: ClusterSpec {
                 operation: None,
+                hibernate: None,
                 vpc_id,
                 service_subnet_id,
                 subnet_ids,
@@ -236,10 +274,14 @@ impl Service {
                 internet: None,
                 ..base.cluster
             },
-            requests: Requests { restore: Some(restore), ..Requests::default() },
+            requests: Requests { restore, ..Requests::default() },
             hosting: base.hosting,
         })
     }
+}
+
+fn region_of<'a>(target: &'a EtcdRestoreTarget, context: &'a Context) -> &'a str {
+    target.region.as_deref().filter(|region| !region.is_empty()).unwrap_or(&context.region)
 }
 
 /// It would take no write.

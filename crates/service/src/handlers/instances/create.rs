@@ -10,17 +10,20 @@ use cetcd_core::{
     network::{Networks, Vpc},
     task::TaskKind,
 };
-use cetcd_store::{Compare, Op, Store, Txn, records, retry};
+use cetcd_store::{Compare, Op, Store, Txn, records, retry, user_ca};
 use zeroize::Zeroizing;
 
-use super::{internet, parameters};
+use super::{internet, parameters, pods};
 use crate::{
     Context, Handler, Service,
     changes::{
         commit::{ATTEMPTS, store_error},
         ownership,
     },
-    handlers::monitoring::selection::{self, Watch},
+    handlers::{
+        credentials::user_ca::RequestedCa,
+        monitoring::selection::{self, Watch},
+    },
 };
 
 /// What a creation asks for, checked.
@@ -31,6 +34,15 @@ pub(crate) struct Wanted {
     pub backup_password: Option<Zeroizing<String>>,
     /// Which Prometheus is to watch it.
     pub watch: Watch,
+    /// The user's own CA.
+    pub client_ca: Option<RequestedCa>,
+}
+
+/// The ID of an instance whose other records are written in the transaction that creates it.
+pub(crate) struct Prepared {
+    pub id: InstanceId,
+    /// The conditions and writes to add.
+    pub txn: Txn,
 }
 
 impl Wanted {
@@ -75,12 +87,14 @@ impl Wanted {
                     None => DEFAULT_DISK_SIZE_GB,
                     Some(size) => u32::try_from(size).map_err(|_| Error::wrong_value(size, "DiskSize"))?,
                 },
+                pod_settings: pods::settings(request.pod_settings.as_deref().unwrap_or_default())?,
+                storage_class: pods::storage_class(request.storage_class)?,
                 ..ClusterSpec::new(version)
             },
             requests: Requests::default(),
             hosting: Hosting::Process,
         };
-        Ok(Self { spec, backup_password, watch: watch.flatten().unwrap_or_default() })
+        Ok(Self { spec, backup_password, watch: watch.flatten().unwrap_or_default(), client_ca: None })
     }
 }
 
@@ -90,7 +104,8 @@ impl Handler<CreateEtcdInstance> for Service {
         context: &Context,
         request: CreateEtcdInstanceRequest,
     ) -> Result<CreateEtcdInstanceResponse, Error> {
-        let wanted = Wanted::read(request, &context.region, &self.networks, &self.offered())?;
+        let client_ca = self.ca_of_new_instance(context, request.client_ca.as_ref(), "ClientCa")?;
+        let wanted = Wanted { client_ca, ..Wanted::read(request, &context.region, &self.networks, &self.offered())? };
         self.require_bucket(context, wanted.spec.cluster.backup.cos_bucket_name.as_deref())?;
         let id = self.create(context, &wanted, TaskKind::CreateInstance).await?;
         Ok(CreateEtcdInstanceResponse { instance_id: id.into() })
@@ -109,6 +124,16 @@ fn overtaken() -> Error {
 impl Service {
     /// Accepts an instance. `kind` is the task that shows how far it is.
     pub(crate) async fn create(&self, context: &Context, wanted: &Wanted, kind: TaskKind) -> Result<InstanceId, Error> {
+        self.create_with(context, wanted, kind, None).await
+    }
+
+    pub(crate) async fn create_with(
+        &self,
+        context: &Context,
+        wanted: &Wanted,
+        kind: TaskKind,
+        prepared: Option<&Prepared>,
+    ) -> Result<InstanceId, Error> {
         if wanted.spec.cluster.internet.is_some() {
             context.require_effect(Effect::OPENS_PUBLIC_ADDRESS, &context.instance("*"))?;
         }
@@ -119,7 +144,7 @@ impl Service {
         // A try fails where another creation of the account was quicker. Each of those takes a place, so after as
         // many failures as there are places the next try finds that none is left.
         let attempts = self.limits.instances_per_region.saturating_add(ATTEMPTS);
-        retry(attempts, || self.try_create(context, wanted, kind)).await?.ok_or_else(overtaken)
+        retry(attempts, || self.try_create(context, wanted, kind, prepared)).await?.ok_or_else(overtaken)
     }
 
     /// `None` where another creation of this account and region came between, or the drawn ID is taken.
@@ -128,6 +153,7 @@ impl Service {
         context: &Context,
         wanted: &Wanted,
         kind: TaskKind,
+        prepared: Option<&Prepared>,
     ) -> Result<Option<InstanceId>, Error> {
         // Every creation moves this key. The view counts all of them up to its revision, and the transaction holds
         // only while it has not moved on: two creations never take the same place.
@@ -142,8 +168,8 @@ impl Service {
 
         let (monitor, extra) = self.choose(context, &wanted.watch).await?;
         let kubernetes = self.networks.vpc(&context.region, &wanted.spec.cluster.vpc_id).and_then(Vpc::on_kubernetes);
-        let instance = Instance {
-            id: InstanceId::draw(self.entropy.as_ref()),
+        let mut instance = Instance {
+            id: prepared.map_or_else(|| InstanceId::draw(self.entropy.as_ref()), |prepared| prepared.id.clone()),
             account: context.account.as_ref().to_owned(),
             region: context.region.as_ref().to_owned(),
             created_at: context.now,
@@ -155,13 +181,17 @@ impl Service {
                 requests: wanted.spec.requests.clone(),
             },
         };
+        instance.spec.requests.credentials.user_ca = wanted.client_ca.is_some();
         self.require_runtime(None, &instance.spec)?;
+        self.require_pod_parameters(None, &instance)?;
         if let Some(internet) = &instance.spec.cluster.internet {
             self.require_public_address(&instance, internet)?;
         }
         let task = Task::accepted(self.entropy.uuid(), kind, &instance, context.now);
         let id = instance.id.clone();
-        let mut txn = Txn::new()
+        let mut txn = prepared
+            .map(|prepared| prepared.txn.clone())
+            .unwrap_or_default()
             .when(Compare::mod_revision(&quota_key, revision))
             .when(Compare::absent(records::instance_key(&id)))
             .when(Compare::absent(records::task_key(&task)))
@@ -171,6 +201,10 @@ impl Service {
         if let Some(password) = &wanted.backup_password {
             let key = records::backup_password_key(&id);
             txn = txn.then(records::put_secret(&self.sealer, &key, password.as_bytes()));
+        }
+        if let Some(ca) = &wanted.client_ca {
+            ca.require_fit(&instance, None)?;
+            txn = txn.then(user_ca::put(&self.sealer, &id, &ca.supplied));
         }
         Ok(self.commit(extra.join(txn)).await?.then_some(id))
     }

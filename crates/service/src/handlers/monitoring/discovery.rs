@@ -57,7 +57,7 @@ impl StoredTargets {
         if record.is_some_and(|record| !is_owners(&record)) {
             return None;
         }
-        let status = self.view.status(&instance.id)?;
+        let status = self.view.status(&instance.id).filter(|status| !status.expects_no_service())?;
         let proxy = if is_read_by_proxy(&instance, &status) {
             let record = metrics_proxy::read(self.store.as_ref(), &self.sealer).await;
             let record =
@@ -71,7 +71,11 @@ impl StoredTargets {
             if proxy.is_some() {
                 labels["__metrics_path__"] = json!(format!("/{}/{}/metrics", instance.id, member.ordinal));
             }
-            json!({ "targets": [proxy.unwrap_or(member.client).to_string()], "labels": labels })
+            let mut direct = member.client;
+            if instance.spec.hosting.kubernetes().is_some() {
+                direct.set_port(cetcd_core::member::METRICS_PORT);
+            }
+            json!({ "targets": [proxy.unwrap_or(direct).to_string()], "labels": labels })
         };
         Some(status.members.iter().map(group).collect())
     }

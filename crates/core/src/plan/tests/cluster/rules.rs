@@ -127,9 +127,11 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
             ordinals.iter().all(|o| matches!(kind(o), Kind::Littered | Kind::Outcast | Kind::OutcastLater)),
             "only what is not listed and has ended is wiped",
         ),
-        Action::RetireMember { .. } | Action::AbandonMember { .. } | Action::ApplyObjects => {
-            must(false, "it has an orchestrator")
-        }
+        Action::RetireMember { .. }
+        | Action::AbandonMember { .. }
+        | Action::ApplyObjects
+        | Action::RequestEmergencyBackup
+        | Action::RecordAddresses { .. } => must(false, "it has an orchestrator"),
         Action::DropMember { ordinal } => {
             must(kind(ordinal) == Kind::Gone && !state.is_kept(*ordinal), "only what left nothing is forgotten")
         }
@@ -234,6 +236,9 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
             Err("nothing differs, and nobody was silent for long")
         }
         Action::Quarantine { .. } | Action::DropQuarantined { .. } => Err("what is whole stays where it is"),
+        Action::TakeFinalBackup | Action::RecordHibernation { .. } | Action::ShutDownMembers { .. } => {
+            Err("nobody asked to hibernate")
+        }
         Action::RemoveEndpoint | Action::Forget => Err("only a deletion takes apart"),
     }
 }

@@ -66,6 +66,10 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
             "The data of members {} was quarantined. They will rejoin as new members.",
             "已隔离成员 {} 的数据，将重新加入集群。",
         ),
+        EventKind::MemberMoving => {
+            ("{member} is being replaced by a member with a new volume.", "正在用使用新存储卷的成员替换 {member}。")
+        }
+        EventKind::AddressChanged => ("The address of a Service changed.", "Service 的地址已变更。"),
         EventKind::QuarantineFreed => ("The quarantined data {} was deleted.", "已删除隔离数据 {}。"),
         EventKind::ClusterStarted => ("The initial members were started: {}.", "已启动首批成员：{}。"),
         EventKind::ClusterFormed => ("The cluster has formed with ID {}.", "集群已形成，ID 为 {}。"),
@@ -91,9 +95,10 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
             ("New certificates were deployed to these members: {}.", "成员 {} 已更换证书。")
         }
         EventKind::AuthorityChanged => match AuthorityStep::named(detail) {
-            Some(AuthorityStep::Introduced) => {
-                ("A new CA was created. All members will be set up to trust it.", "已生成新的 CA，各成员将信任它。")
-            }
+            Some(AuthorityStep::Introduced) => (
+                "A new CA certificate was added. All members will be set up to trust it.",
+                "已加入新的 CA 证书，各成员将信任它。",
+            ),
             Some(AuthorityStep::PeersIntroduced) => (
                 "A separate CA was created for peer traffic, so that a client cannot impersonate a member. Each member \
                  will be restarted twice.",
@@ -179,6 +184,8 @@ fn task(language: Language, name: &str) -> &str {
         "move_leader" => ["transfer leadership", "转移 Leader"],
         "defragment_members" => ["defragment members", "整理碎片"],
         "compact_history" => ["compact the history", "压缩历史版本"],
+        "hibernate_instance" => ["hibernate the instance", "休眠实例"],
+        "wake_instance" => ["wake the instance", "唤醒实例"],
         _ => [name, name],
     })
 }
