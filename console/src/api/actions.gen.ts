@@ -421,6 +421,19 @@ export interface DeleteUserResponse {
   RequestId: string
 }
 
+export interface DescribeEtcdAttachmentRequest {
+  InstanceId: string
+}
+
+export interface DescribeEtcdAttachmentResponse {
+  Endpoints: string[]
+  ClusterId: string
+  User?: string | null
+  CertExpiresAt?: string | null
+  CaExpiresAt?: string | null
+  RequestId: string
+}
+
 export interface DescribeEtcdAuditLogRequest {
   InstanceId?: string | null
   User?: string | null
@@ -1526,6 +1539,7 @@ export interface Actions {
   DeletePolicy: { request: DeletePolicyRequest; response: DeletePolicyResponse }
   DeleteRole: { request: DeleteRoleRequest; response: DeleteRoleResponse }
   DeleteUser: { request: DeleteUserRequest; response: DeleteUserResponse }
+  DescribeEtcdAttachment: { request: DescribeEtcdAttachmentRequest; response: DescribeEtcdAttachmentResponse }
   DescribeEtcdAuditLog: { request: DescribeEtcdAuditLogRequest; response: DescribeEtcdAuditLogResponse }
   DescribeEtcdAvailableVersions: { request: DescribeEtcdAvailableVersionsRequest; response: DescribeEtcdAvailableVersionsResponse }
   DescribeEtcdBackups: { request: DescribeEtcdBackupsRequest; response: DescribeEtcdBackupsResponse }

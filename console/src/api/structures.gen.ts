@@ -274,6 +274,7 @@ export interface EtcdMember {
 
 export interface EtcdMemberState {
   Name: string
+  EtcdName?: string | null
   Zone: string
   Status: string
   Endpoint: string

@@ -5,6 +5,7 @@ import { useT } from '../i18n'
 import { Confirm } from '../ui/Confirm'
 import { Alert } from '../ui/Notice'
 import { Checkbox } from '../ui/td'
+import { isExternal } from './external/external'
 
 interface Props {
   instance: Etcd
@@ -32,11 +33,12 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       </Confirm>
     )
   }
+  const detaches = isExternal(instance)
   return (
     <Confirm
-      title={t('delete.title', { name: instance.Name })}
+      title={t(detaches ? 'external.detachTitle' : 'delete.title', { name: instance.Name })}
       name={instance.Name}
-      action={t('delete.confirm')}
+      action={t(detaches ? 'external.detach' : 'delete.confirm')}
       danger
       onClose={onClose}
       onConfirm={async () => {
@@ -44,7 +46,7 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
         onDeleted?.()
       }}
     >
-      <Alert theme="warning" message={t('delete.lost', { id, members: instance.Members?.length ?? 0 })} />
+      <Alert theme="warning" message={detaches ? t('external.detachHint') : t('delete.lost', { id, members: instance.Members?.length ?? 0 })} />
       {lacksBackup && (
         <Checkbox checked={discards} onChange={setDiscards}>
           {t('delete.discard')}

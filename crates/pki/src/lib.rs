@@ -22,7 +22,7 @@ mod user_ca;
 pub use authority::{Authority, Leaf, LeafRequest};
 pub use constraints::first_forbidden_name;
 pub use error::{Error, Result};
-pub use inspect::{Info, common_name, first_to_expire, inspect};
+pub use inspect::{Info, common_name, first_to_expire, inspect, validity};
 pub use names::check_dns_name;
 pub use user_ca::{CaFile, CaRefusal, CheckedCa, MAX_CA_BYTES};
 

@@ -12,6 +12,7 @@ import { Input } from '../../ui/Input'
 import { given, numberOf, useForm } from '../../ui/useForm'
 import { isComplete } from '../ca'
 import { OwnCa } from '../OwnCa'
+import { isExternal } from '../external/external'
 import type { Policy, Snapshot } from './backups'
 
 interface Props {
@@ -210,7 +211,7 @@ export function RestoreSnapshot({ instance, snapshot, onClose }: RestoreProps) {
             onChange={setWhere}
             choices={[
               { value: 'new', label: t('snapshots.whereNew') },
-              { value: 'place', label: t('snapshots.wherePlace', { name: instance.Name }) },
+              ...(isExternal(instance) ? [] : [{ value: 'place', label: t('snapshots.wherePlace', { name: instance.Name }) }]),
             ]}
           />
         )}

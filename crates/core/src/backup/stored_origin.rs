@@ -21,6 +21,7 @@ pub(super) enum StoredOrigin {
     BeforeRestore {
         restore: String,
     },
+    Import,
 }
 
 impl From<Origin> for StoredOrigin {
@@ -28,6 +29,7 @@ impl From<Origin> for StoredOrigin {
         match origin {
             Origin::Manual => Self::Manual { before_hibernation: false },
             Origin::BeforeHibernation => Self::Manual { before_hibernation: true },
+            Origin::Import => Self::Import,
             Origin::Policy { policy } => Self::Policy { policy },
             Origin::BeforeUpgrade { version } => Self::BeforeUpgrade { version },
             Origin::BeforeRestore { restore } => Self::BeforeRestore { restore },
@@ -40,6 +42,7 @@ impl From<StoredOrigin> for Origin {
         match stored {
             StoredOrigin::Manual { before_hibernation: false } => Self::Manual,
             StoredOrigin::Manual { before_hibernation: true } => Self::BeforeHibernation,
+            StoredOrigin::Import => Self::Import,
             StoredOrigin::Policy { policy } => Self::Policy { policy },
             StoredOrigin::BeforeUpgrade { version } => Self::BeforeUpgrade { version },
             StoredOrigin::BeforeRestore { restore } => Self::BeforeRestore { restore },

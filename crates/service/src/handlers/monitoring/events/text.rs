@@ -186,6 +186,7 @@ fn task(language: Language, name: &str) -> &str {
         "compact_history" => ["compact the history", "压缩历史版本"],
         "hibernate_instance" => ["hibernate the instance", "休眠实例"],
         "wake_instance" => ["wake the instance", "唤醒实例"],
+        "disarm_alarm" => ["disarm an alarm", "解除告警"],
         _ => [name, name],
     })
 }
