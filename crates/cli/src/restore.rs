@@ -53,6 +53,12 @@ pub struct Restore {
     /// VPC of the new instance [default: the same as the original instance, or the region's first VPC]
     #[arg(long, requires = "new", conflicts_with = "all")]
     vpc: Option<String>,
+    /// On Kubernetes: storage class of the new instance [default: the same as the original instance]
+    #[arg(long, value_name = "NAME", requires = "new", conflicts_with = "all")]
+    storage_class: Option<String>,
+    /// On Kubernetes: pod settings of the new instance, as a JSON object [default: the same as the original instance]
+    #[arg(long, value_name = "JSON", requires = "new", conflicts_with = "all")]
+    pod_settings: Option<String>,
     /// Subnet for the members of the new instance (repeatable). The endpoint uses the first subnet
     #[arg(long = "subnet", requires = "new", conflicts_with = "all")]
     subnets: Vec<String>,
@@ -132,6 +138,8 @@ fn request(wanted: &Restore, id: &str, name: &str, client_ca: Option<EtcdCaInput
         size: wanted.size,
         etcd_version: wanted.version.clone(),
         vpc_id: wanted.vpc.clone(),
+        storage_class: wanted.storage_class.clone(),
+        pod_settings: wanted.pod_settings.clone(),
         service_subnet_id: wanted.subnets.first().cloned(),
         subnet_ids: (!wanted.subnets.is_empty()).then(|| wanted.subnets.clone()),
         client_ca,

@@ -28,7 +28,7 @@ const FORBIDDEN: u16 = 403;
 const INVALID: u16 = 422;
 
 pub struct Cluster {
-    client: Client,
+    pub client: Client,
     pub cache: Arc<Cache>,
 }
 

@@ -15,14 +15,13 @@ use k8s_openapi::api::{
     networking::v1::NetworkPolicy,
     policy::v1::PodDisruptionBudget,
 };
-use kube::api::{ApiResource, DynamicObject, GroupVersionKind, ObjectMeta};
+use kube::api::{ApiResource, DynamicObject, ObjectMeta};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use crate::{
     failed,
     manifests::{CLIENT_PORT, MEMBER},
-    resource::schema::{self, EtcdInstance},
 };
 
 /// Label: the ID of the instance.
@@ -67,7 +66,6 @@ pub enum Kind {
     Pod,
     Namespace,
     Node,
-    EtcdInstance,
 }
 
 impl Kind {
@@ -93,9 +91,6 @@ impl Kind {
             Self::Pod => ApiResource::erase::<Pod>(&()),
             Self::Namespace => ApiResource::erase::<Namespace>(&()),
             Self::Node => ApiResource::erase::<Node>(&()),
-            Self::EtcdInstance => {
-                ApiResource::from_gvk(&GroupVersionKind::gvk(schema::GROUP, schema::VERSION, schema::KIND))
-            }
         }
     }
 }
@@ -135,18 +130,7 @@ macro_rules! objects {
     };
 }
 
-objects!(
-    ConfigMap,
-    NetworkPolicy,
-    PodDisruptionBudget,
-    Service,
-    Secret,
-    PersistentVolumeClaim,
-    Pod,
-    Namespace,
-    Node,
-    EtcdInstance
-);
+objects!(ConfigMap, NetworkPolicy, PodDisruptionBudget, Service, Secret, PersistentVolumeClaim, Pod, Namespace, Node);
 
 /// Labels, annotations or other text by name.
 pub fn texts<const N: usize>(pairs: [(&str, &str); N]) -> BTreeMap<String, String> {

@@ -44,6 +44,8 @@ pub struct Kubernetes {
     pub labelled_clients: bool,
     /// Whether resources of the kind `EtcdInstance` are followed.
     pub custom_resources: bool,
+    /// The namespaces in which custom resources are served, besides those of the networks.
+    pub resource_namespaces: Vec<String>,
 }
 
 impl Default for Kubernetes {
@@ -62,6 +64,7 @@ impl Default for Kubernetes {
             access_mode: AccessMode::default(),
             labelled_clients: false,
             custom_resources: false,
+            resource_namespaces: Vec::new(),
         }
     }
 }

@@ -45,6 +45,9 @@ replace_after = {{ .Values.replaceAfter | quote }}
 control_namespace = {{ .Release.Namespace | quote }}
 labelled_clients = {{ .Values.labelledClients }}
 custom_resources = {{ .Values.customResources }}
+{{- with .Values.resourceNamespaces }}
+resource_namespaces = {{ toStrings . | toJson }}
+{{- end }}
 {{- if or .Values.monitoring.enabled .Values.monitoring.prometheusUrl }}
 metrics_namespace = {{ .Values.monitoring.namespace | quote }}
 {{- end }}

@@ -28,7 +28,7 @@ use crate::{
     },
     handlers::{
         credentials::user_ca::RequestedCa,
-        instances::{create::Wanted, parameters, settings::Settings},
+        instances::{create::Wanted, parameters, pods, settings::Settings},
         monitoring::selection::Watch,
     },
 };
@@ -52,6 +52,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
     ) -> Result<RestoreEtcdSnapshotResponse, Error> {
         let source =
             InstanceId::parse(&request.instance_id).ok_or_else(|| Error::instance_not_found(&request.instance_id))?;
+        self.require_same_namespace(context, &source)?;
         let mut client_ca = None;
         if let Some(target) = &request.new_instance {
             let there = Context { region: region_of(target, context).into(), ..context.clone() };
@@ -241,6 +242,10 @@ impl Service {
         base.cluster.storage_class.take_if(|_| !is_same_network);
         if !is_same_network || !self.allows_pod_settings(&there.region, &vpc_id) {
             base.cluster.pod_settings = cetcd_core::pods::PodSettings::default();
+        }
+        base.cluster.storage_class = pods::storage_class(target.storage_class.clone())?.or(base.cluster.storage_class);
+        if let Some(settings) = &target.pod_settings {
+            base.cluster.pod_settings = pods::settings(settings)?;
         }
         // A database that is full is a little larger than its quota, and no storage is large enough for it.
         if base.quota_bytes() < bytes.min(LARGEST_QUOTA) {

@@ -9,7 +9,7 @@ use cetcd_core::{
 
 use crate::Service;
 
-pub(super) fn settings(text: &str) -> Result<PodSettings, Error> {
+pub(crate) fn settings(text: &str) -> Result<PodSettings, Error> {
     PodSettings::parse(text).map_err(|error| {
         Error::new(
             Code::InvalidParameterParam,
@@ -19,7 +19,7 @@ pub(super) fn settings(text: &str) -> Result<PodSettings, Error> {
     })
 }
 
-pub(super) fn storage_class(name: Option<String>) -> Result<Option<String>, Error> {
+pub(crate) fn storage_class(name: Option<String>) -> Result<Option<String>, Error> {
     match name.filter(|name| !name.is_empty()) {
         Some(name) if !is_object_name(&name) => Err(Error::new(
             Code::InvalidParameterParam,
