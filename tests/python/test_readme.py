@@ -10,6 +10,7 @@ import pytest
 from support.alertmanager import alertmanager
 from support.command import cetcd
 from support.etcd import etcdctl
+from support.imports import Source
 from support.members import made
 from support.prometheus import found
 from support.server import BINARY, ROOT, VERSIONS, Server, free_port, version_to_test
@@ -90,6 +91,9 @@ class Shell:
         line = line.replace("VERSION", version_to_test())
         if line.startswith("cetcd versions import"):  # on another host
             line = f"CETCD_ETCD_VERSIONS_DIR=elsewhere/versions {line}"
+        if line.startswith("cetcd snapshot import"):  # the line before it saves the file from the old cluster
+            with Source(self.home, version_to_test()) as old:
+                old.save(self.home / "snapshot.db")
         print(line)
         # What the page says beside the line: with serve stopped, after a loss.
         is_recovery = line.startswith(("cetcd store recover", "cetcd store restore"))

@@ -1,8 +1,8 @@
 //! One gigabyte of data backed up, restored, and written to meanwhile, against etcd's own tools used by hand.
 
 pub mod data;
-mod restore;
-mod take;
+pub mod restore;
+pub mod take;
 pub mod tools;
 mod writers;
 
@@ -20,7 +20,7 @@ use crate::{Bench, instance::Instance, report::Section, server::Server};
 const MEMBERS: u64 = 3;
 
 /// What all comparisons of this part are about.
-struct Subject<'a> {
+pub struct Subject<'a> {
     server: &'a Server,
     instance: &'a Instance,
     tools: Tools,

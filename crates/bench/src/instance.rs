@@ -2,6 +2,7 @@
 
 use std::{
     net::SocketAddr,
+    path::Path,
     time::{Duration, Instant},
 };
 
@@ -69,6 +70,25 @@ impl Instance {
         let began = Instant::now();
         let answer = server.api.call("RestoreEtcdSnapshot", &parameters).await?;
         let id = answer["InstanceId"].as_str().context("RestoreEtcdSnapshot gave no InstanceId")?.to_owned();
+        Self::restored(server, id, key, requested, began).await
+    }
+
+    /// The same from a file, with `cetcd snapshot import`.
+    pub async fn import(server: &Server, cetcd: &Path, file: &Path, version: &str, key: &str) -> Result<Self> {
+        let mut command = tokio::process::Command::new(cetcd);
+        // Without the caller's environment, which could name another service.
+        command.env_clear().env("HOME", server.data()).env("CETCD_DATA_DIR", server.data()).kill_on_drop(true);
+        command.args(["snapshot", "import", "--new=imported", "--size=1", "--no-wait", "--version", version]).arg(file);
+        let requested = processes::uptime()?;
+        let began = Instant::now();
+        let output = command.output().await?;
+        if !output.status.success() {
+            bail!("the import failed: {}", String::from_utf8_lossy(&output.stderr));
+        }
+        Self::restored(server, String::from_utf8(output.stdout)?.trim().to_owned(), key, requested, began).await
+    }
+
+    async fn restored(server: &Server, id: String, key: &str, requested: f64, began: Instant) -> Result<Self> {
         let (endpoint, credentials) = reached(server, &id).await?;
         etcd::first_read(endpoint, &credentials, key).await?;
         let first_answer = began.elapsed();

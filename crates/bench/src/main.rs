@@ -14,6 +14,7 @@ mod etcd;
 mod figures;
 mod gateway;
 mod haproxy;
+mod import;
 mod instance;
 mod load;
 mod machine;
@@ -69,6 +70,9 @@ struct Arguments {
     /// Connections of the gateway's load
     #[arg(long, value_name = "N", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..))]
     connections: u16,
+    /// Megabytes of values in the imported snapshot [default: 1000, or 50 with --quick]
+    #[arg(long, value_name = "MB", value_parser = clap::value_parser!(u64).range(1..=5000))]
+    import_megabytes: Option<u64>,
     /// The source's revision, to be noted with the machine
     #[arg(long, value_name = "TEXT")]
     revision: Option<String>,
@@ -102,6 +106,7 @@ enum Part {
     Memory,
     Backup,
     Defrag,
+    Import,
 }
 
 impl Part {
@@ -114,6 +119,7 @@ impl Part {
             Self::Memory => "memory",
             Self::Backup => "backup",
             Self::Defrag => "defrag",
+            Self::Import => "import",
         }
     }
 
@@ -126,6 +132,7 @@ impl Part {
             Self::Memory => memory::measure(bench).await,
             Self::Backup => backup::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
+            Self::Import => import::measure(bench).await,
         }
     }
 }
@@ -139,6 +146,7 @@ struct Bench {
     asked_version: Option<String>,
     used_version: Option<String>,
     connections: usize,
+    import_megabytes: Option<u64>,
 }
 
 impl Bench {
@@ -240,6 +248,7 @@ async fn measure(arguments: &Arguments, dir: &Path) -> Result<Report> {
         asked_version: arguments.etcd.clone(),
         used_version: None,
         connections: arguments.connections.into(),
+        import_megabytes: arguments.import_megabytes,
     };
     let mut sections = Vec::new();
     for part in Part::value_variants() {

@@ -6,7 +6,7 @@ const fs = require('node:fs');
 const path = require('node:path');
 const { pathToFileURL } = require('node:url');
 const { ORIGIN, isSound, nothingWentWrong, picture } = require('../browser.js');
-const { NAME, chapter, memberProcess } = require('../story.js');
+const { NAME, chapter, dialog, memberProcess } = require('../story.js');
 
 chapter('a deletion needs the name, and the cluster is gone', async ({ page, id }) => {
   await page.goto(`${ORIGIN}/instances/${id}/configuration`);
@@ -21,6 +21,26 @@ chapter('a deletion needs the name, and the cluster is gone', async ({ page, id 
   await confirm.click();
   await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
   assert.equal(memberProcess(`${id}-etcd-0`), undefined);
+});
+
+chapter('a snapshot file is imported, and another file is refused', async ({ page, folder }) => {
+  await page.getByRole('button', { name: 'Import snapshot' }).click();
+  const [file, submit] = [dialog().getByLabel('Snapshot file'), dialog().getByRole('button', { name: 'Import' })];
+  await file.setInputFiles({ name: 'notes.db', mimeType: 'text/plain', buffer: Buffer.from('not a snapshot') });
+  await dialog().getByRole('textbox').fill('moved');
+  await dialog().getByLabel('Members').selectOption('1');
+  await submit.click();
+  await dialog().getByText('The file is not an etcd snapshot').waitFor();
+  await isSound(page, 'the import');
+  await file.setInputFiles(path.join(folder, 'snapshot.db'));
+  await submit.click();
+  await dialog().getByRole('link', { name: 'Open instance' }).click();
+  await page.locator('main .heading [data-status=running]').waitFor();
+  await page.goto(`${page.url()}/configuration`);
+  await page.getByRole('region', { name: 'Danger zone' }).getByRole('button', { name: 'Delete instance' }).click();
+  await page.getByLabel('Type moved to confirm').fill('moved');
+  await page.getByTestId('confirm').click();
+  await page.getByRole('heading', { name: 'No instances in this region yet' }).waitFor();
 });
 
 chapter('signing out forgets the key', async ({ page }) => {

@@ -71,7 +71,9 @@ chapter('policies are made, changed and deleted', async ({ page }) => {
   await row.waitFor({ state: 'detached' });
 });
 
-chapter('a snapshot is restored in place, which needs the name, and what came later is gone', async ({ page, id, etcdctl }) => {
+chapter('a snapshot is restored in place, which needs the name, and what came later is gone', async ({ page, id, etcdctl, folder }) => {
+  // A later chapter imports this file.
+  etcdctl(`snapshot save ${folder}/snapshot.db`);
   assert.equal(etcdctl("put later 1").trim(), 'OK');
   await snapshot('before-the-change').getByRole('button', { name: 'Restore' }).click();
   await dialog().getByLabel('Restore to').selectOption('place');

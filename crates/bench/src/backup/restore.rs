@@ -1,11 +1,11 @@
 //! Restores compared with the same by hand: into a new instance of one member, and in place for the clients' downtime.
 
-use std::time::Instant;
+use std::{path::Path, time::Instant};
 
 use anyhow::{Context, Result};
 use serde_json::json;
 
-use super::{Saved, Subject, data::FIRST_KEY};
+use super::{Saved, Subject, data::FIRST_KEY, tools::Tools};
 use crate::{
     Bench, by_hand,
     etcd::{client, first_read},
@@ -117,8 +117,12 @@ async fn restore(subject: &Subject<'_>, saved: &Saved) -> Result<(f64, Vec<Proce
 /// From the start of the tool to the first linearizable read of the member that is started after it; and how long the
 /// tool took of that. Certificates are there before.
 async fn time_by_hand(subject: &Subject<'_>, saved: &Saved, members: &[Process], round: usize) -> Result<(f64, f64)> {
-    let dir = subject.file(&format!("restored-{round}"));
-    let mut prepared = by_hand::prepare(members, &dir)?;
+    restore_by_hand(&subject.tools, &saved.file, members, &subject.file(&format!("restored-{round}"))).await
+}
+
+/// The same for any snapshot file. The members' data goes to `dir`, which is removed afterwards.
+pub async fn restore_by_hand(tools: &Tools, snapshot: &Path, members: &[Process], dir: &Path) -> Result<(f64, f64)> {
+    let mut prepared = by_hand::prepare(members, dir)?;
     let flag = |ordinal: usize, name: &str| {
         let value = prepared.flag(ordinal, name).with_context(|| format!("a restored member without --{name}"))?;
         Ok(format!("--{name}={value}"))
@@ -128,12 +132,12 @@ async fn time_by_hand(subject: &Subject<'_>, saved: &Saved, members: &[Process],
     let began = Instant::now();
     let mut tool = 0.0;
     for flags in &flags {
-        tool += subject.tools.restore(&saved.file, flags, &dir).await?;
+        tool += tools.restore(snapshot, flags, dir).await?;
     }
     let running = prepared.start()?;
     first_read(prepared.addresses[0], &prepared.credentials, FIRST_KEY).await?;
     let seconds = began.elapsed().as_secs_f64();
     drop(running);
-    std::fs::remove_dir_all(&dir)?;
+    std::fs::remove_dir_all(dir)?;
     Ok((seconds, tool))
 }

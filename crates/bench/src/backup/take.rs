@@ -159,7 +159,7 @@ async fn one(server: &Server, id: &str, name: &str) -> Result<Value> {
 }
 
 /// What came of `work`, and by how many MiB `serve` held more during it than before.
-async fn growing<T>(server: &Server, work: impl Future<Output = Result<T>>) -> Result<(T, Resident)> {
+pub async fn growing<T>(server: &Server, work: impl Future<Output = Result<T>>) -> Result<(T, Resident)> {
     let before = resident(server.pid())?;
     let mut most = before;
     let mut work = std::pin::pin!(work);
