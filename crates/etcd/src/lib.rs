@@ -8,6 +8,7 @@ mod crc;
 pub mod damage;
 mod error;
 pub mod flags;
+pub mod keyspace;
 pub mod offline;
 mod pages;
 mod path;

@@ -19,9 +19,9 @@ pub(crate) const BUCKET: u32 = 0x01;
 /// Deeper than any tree whose pages hold two elements each.
 pub(crate) const MAX_DEPTH: usize = 64;
 /// What stands before a small bucket's own page within its parent's.
-const BUCKET_HEADER: usize = 16;
+pub(crate) const BUCKET_HEADER: usize = 16;
 /// The largest page that an operating system has.
-pub(super) const MAX_PAGE: usize = 65536;
+pub(crate) const MAX_PAGE: usize = 65536;
 
 #[derive(Clone, Copy, Default)]
 pub(super) struct Summary {
@@ -82,7 +82,7 @@ pub(super) enum At {
 
 pub(crate) struct Meta {
     pub(crate) page_size: usize,
-    pub(super) root: u32,
+    pub(crate) root: u32,
     /// The number of pages that have ever been allocated.
     pub(crate) pages: u64,
     pub(crate) transaction: u64,
@@ -134,7 +134,7 @@ impl Known {
 }
 
 /// Flags and number of pages that it flows over into, of a page that says it is this one.
-pub(super) fn header(bytes: &[u8], number: u32) -> io::Result<(u16, u32)> {
+pub(crate) fn header(bytes: &[u8], number: u32) -> io::Result<(u16, u32)> {
     if u64_at(bytes, 0)? != u64::from(number) {
         return Err(broken());
     }
@@ -154,7 +154,7 @@ pub(crate) fn meta(bytes: &[u8], place: usize) -> Option<Meta> {
 }
 
 /// The pages that a branch page leads to. They stand at its beginning, also where long keys make it flow over.
-pub(super) fn children(page: &[u8]) -> io::Result<Box<[u32]>> {
+pub(crate) fn children(page: &[u8]) -> io::Result<Box<[u32]>> {
     (0..usize::from(u16_at(page, 10)?))
         .map(|n| u32::try_from(u64_at(page, PAGE_HEADER + n * ELEMENT + 8)?).map_err(|_| broken()))
         .collect()
@@ -225,15 +225,15 @@ fn bucket_at(value: &[u8], until: i64) -> io::Result<At> {
 }
 
 /// An entry of a leaf page, and where key and value stand in it.
-struct Element<'a> {
-    flags: u32,
-    key: &'a [u8],
-    value: &'a [u8],
-    start: usize,
-    next: usize,
+pub(crate) struct Element<'a> {
+    pub(crate) flags: u32,
+    pub(crate) key: &'a [u8],
+    pub(crate) value: &'a [u8],
+    pub(crate) start: usize,
+    pub(crate) next: usize,
 }
 
-fn element(page: &[u8], n: usize) -> io::Result<Element<'_>> {
+pub(crate) fn element(page: &[u8], n: usize) -> io::Result<Element<'_>> {
     let at = PAGE_HEADER + n * ELEMENT;
     let fields: &[u8; ELEMENT] = page.get(at..).and_then(<[u8]>::first_chunk).ok_or_else(broken)?;
     let field = |n: usize| u32_at(fields, 4 * n).map(|value| value as usize);

@@ -1,0 +1,293 @@
+//! Finds out what takes the space in an etcd database, in bounded memory. See `docs/design/keyspace-analysis.md`.
+
+mod file;
+mod kubernetes;
+mod names;
+mod report;
+mod tally;
+#[cfg(test)]
+mod tests;
+mod tree;
+
+use std::{
+    cmp::Reverse,
+    collections::{BinaryHeap, HashMap, HashSet},
+    fs::File,
+    hash::{BuildHasher, RandomState},
+    io::{self, ErrorKind},
+    sync::atomic::{AtomicBool, AtomicU64, Ordering},
+};
+
+pub use self::{
+    file::open,
+    names::unescape,
+    report::{Growth, Kind, Report, Row, Table},
+    tally::Usage,
+};
+use self::{kubernetes::Roots, tally::Tally, tree::Tree};
+use crate::{
+    bolt::page::{array, broken},
+    offline::{Value, fields, number},
+    snapshot_file::Error,
+};
+
+/// The most rows that a table can have.
+pub const MAX_ROWS: usize = 200;
+/// The rows of a table if the caller names no limit.
+pub const DEFAULT_ROWS: usize = 10;
+/// The fingerprints that fit a hash table of 36 MiB.
+const MAX_FINGERPRINTS: usize = 3_600_000;
+/// The length of a deletion's revision in the bucket `key`. A put's revision is one byte shorter.
+const TOMBSTONE_BYTES: usize = 18;
+
+/// Selects the keys to count, and how they are grouped by prefix.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Options {
+    /// Only keys with this prefix are counted.
+    pub prefix: Vec<u8>,
+    /// Separates the segments of a key.
+    pub separator: u8,
+    /// The number of segments after `prefix` that name a group.
+    pub depth: usize,
+}
+
+impl Default for Options {
+    fn default() -> Self {
+        Self { prefix: Vec::new(), separator: b'/', depth: 2 }
+    }
+}
+
+/// Lets another thread follow and cancel an analysis.
+#[derive(Debug, Default)]
+pub struct Control {
+    read_bytes: AtomicU64,
+    is_cancelled: AtomicBool,
+}
+
+impl Control {
+    /// The bytes of the database that the current pass has read.
+    pub fn read_bytes(&self) -> u64 {
+        self.read_bytes.load(Ordering::Relaxed)
+    }
+
+    /// Makes the analysis fail at its next page.
+    pub fn cancel(&self) {
+        self.is_cancelled.store(true, Ordering::Relaxed);
+    }
+}
+
+/// Everything that was counted in one database. [`Report::new`] selects the rows to show.
+#[derive(Debug)]
+pub struct Analysis {
+    summary: Summary,
+    counts: Counts,
+    roots: Roots,
+    /// The granted TTL of each lease in `counts.leases`.
+    lease_seconds: HashMap<Vec<u8>, i64>,
+}
+
+/// The totals of a database. Only `usage` is limited by [`Options::prefix`].
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Summary {
+    /// The current revision.
+    pub revision: i64,
+    /// The revision of the last compaction, or 0.
+    pub compact_revision: i64,
+    /// The size of the database.
+    pub database_bytes: u64,
+    /// The size of the pages that hold no data.
+    pub free_bytes: u64,
+    /// The number of leases, including those without keys.
+    pub leases: u64,
+    /// The sum over all counted keys.
+    pub usage: Usage,
+}
+
+/// Analyzes a plain snapshot or database file. Blocks.
+pub fn analyze(file: &File, options: &Options, control: &Control) -> Result<Analysis, Error> {
+    analyze_within(file, options, control, MAX_FINGERPRINTS)
+}
+
+fn analyze_within(file: &File, options: &Options, control: &Control, fingerprints: usize) -> Result<Analysis, Error> {
+    let (mut roots, mut partitions, mut knows_roots) = (Roots::default(), 1, false);
+    loop {
+        let mut scan = Scan {
+            options,
+            roots: &roots,
+            found_roots: roots.clone(),
+            hasher: RandomState::new(),
+            partitions,
+            fingerprints,
+            counts: Counts::default(),
+            revision: 1,
+        };
+        let mut tree = Tree::open(file, control)?;
+        let buckets = tree.buckets().map_err(failure)?;
+        let (Some(keys), true) = (buckets.get(b"key".as_slice()), buckets.contains_key(b"meta".as_slice())) else {
+            return Err(Error::NotEtcd);
+        };
+        match scan.run(&mut tree, keys) {
+            Err(error) if error.kind() == ErrorKind::QuotaExceeded => partitions *= 4,
+            Err(error) => return Err(failure(error)),
+            // Keys below the new roots were not counted as Kubernetes objects.
+            Ok(()) if !knows_roots && scan.found_roots != roots => (roots, knows_roots) = (scan.found_roots, true),
+            Ok(()) => {
+                let summary = Summary { revision: scan.revision, usage: scan.counts.total, ..Summary::default() };
+                let mut analysis = Analysis { summary, counts: scan.counts, roots, lease_seconds: HashMap::new() };
+                for (name, bucket) in buckets.iter().filter(|(name, _)| *name != b"key") {
+                    tree.walk(bucket, &mut |key, value| analysis.note(name, key, value)).map_err(failure)?;
+                }
+                (analysis.summary.database_bytes, analysis.summary.free_bytes) = (tree.bytes(), tree.unvisited_bytes());
+                return Ok(analysis);
+            }
+        }
+    }
+}
+
+fn failure(error: io::Error) -> Error {
+    if error.kind() == ErrorKind::InvalidData { Error::Damaged(broken().to_string()) } else { Error::Input(error) }
+}
+
+impl Analysis {
+    /// Takes an entry of any bucket but `key`.
+    fn note(&mut self, bucket: &[u8], key: &[u8], value: &[u8]) -> io::Result<()> {
+        let summary = &mut self.summary;
+        match (bucket, key) {
+            (b"meta", b"scheduledCompactRev" | b"finishedCompactRev") => {
+                summary.compact_revision = summary.compact_revision.max(i64::from_be_bytes(array(value, 0)?));
+                summary.revision = summary.revision.max(summary.compact_revision);
+            }
+            (b"lease", _) => {
+                summary.leases += 1;
+                if self.counts.leases.get(key).is_some() {
+                    self.lease_seconds.insert(key.to_vec(), number(value, 2)?.cast_signed());
+                }
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+}
+
+/// The fields of etcd's `KeyValue` message that an analysis uses.
+#[derive(Default)]
+struct Entry<'a> {
+    key: &'a [u8],
+    value: &'a [u8],
+    version: u64,
+    lease: u64,
+}
+
+impl<'a> Entry<'a> {
+    fn parse(message: &'a [u8]) -> io::Result<Self> {
+        let mut entry = Self::default();
+        for field in fields(message) {
+            match field? {
+                (1, Value::Bytes(key)) => entry.key = key,
+                (4, Value::Number(version)) => entry.version = version,
+                (5, Value::Bytes(value)) => entry.value = value,
+                (6, Value::Number(lease)) => entry.lease = lease,
+                _ => {}
+            }
+        }
+        Ok(entry)
+    }
+}
+
+/// One attempt to count the bucket `key`.
+struct Scan<'a> {
+    options: &'a Options,
+    roots: &'a Roots,
+    found_roots: Roots,
+    /// Randomly keyed, so that nobody can write keys whose fingerprints collide.
+    hasher: RandomState,
+    /// The number of passes. Each one counts the keys of one partition of the fingerprints.
+    partitions: u64,
+    fingerprints: usize,
+    counts: Counts,
+    revision: i64,
+}
+
+impl Scan<'_> {
+    /// Fails with [`ErrorKind::QuotaExceeded`] if a partition has too many fingerprints.
+    fn run(&mut self, tree: &mut Tree<'_>, keys: &[u8]) -> io::Result<()> {
+        let visited = tree.visited;
+        for partition in 0..self.partitions {
+            tree.visited = visited;
+            // Revisions come newest first, so a revision is old if its key is in this set.
+            let mut superseded = HashSet::new();
+            tree.walk(keys, &mut |revision, message| {
+                self.revision = self.revision.max(i64::from_be_bytes(array(revision, 0)?));
+                let entry = Entry::parse(message)?;
+                self.found_roots.detect(entry.key, entry.value);
+                // A restore with a revision bump writes an entry without a key.
+                if entry.key.is_empty() || !entry.key.starts_with(&self.options.prefix) {
+                    return Ok(());
+                }
+                let fingerprint = self.hasher.hash_one(entry.key);
+                if fingerprint % self.partitions != partition {
+                    return Ok(());
+                }
+                let is_tombstone = revision.len() == TOMBSTONE_BYTES;
+                // Only a tombstone can precede version 1, so such a key need not be remembered.
+                let is_newest = if entry.version == 1 {
+                    !superseded.contains(&fingerprint)
+                } else {
+                    superseded.insert(fingerprint)
+                };
+                if superseded.len() > self.fingerprints {
+                    return Err(ErrorKind::QuotaExceeded.into());
+                }
+                self.counts.add(&entry, is_newest && !is_tombstone, self.options, self.roots);
+                Ok(())
+            })?;
+        }
+        Ok(())
+    }
+}
+
+#[derive(Debug, Default)]
+struct Counts {
+    total: Usage,
+    prefixes: Tally,
+    /// By the prefix of the resource's keys.
+    resources: Tally,
+    namespaces: Tally,
+    /// By the prefix of a resource's keys in one namespace.
+    namespaced_resources: Tally,
+    /// Old revisions by key.
+    history: Tally,
+    /// By the lease's ID, as in the bucket `lease`.
+    leases: Tally,
+    /// The size, name and lease flag of the largest keys. The smallest is on top.
+    largest: BinaryHeap<Reverse<(u64, Vec<u8>, bool)>>,
+    /// Whether any value is a Kubernetes object. Other programs use `/registry` too.
+    has_objects: bool,
+}
+
+impl Counts {
+    fn add(&mut self, entry: &Entry<'_>, is_current: bool, options: &Options, roots: &Roots) {
+        let (key, bytes) = (entry.key, (entry.key.len() + entry.value.len()) as u64);
+        let usage = if is_current { Usage::current(bytes, entry.lease != 0) } else { Usage::old(bytes) };
+        self.total += usage;
+        self.prefixes.add(names::group(key, options), usage);
+        if let Some(object) = roots.object(key) {
+            self.has_objects |= kubernetes::is_object(entry.value);
+            self.resources.add(object.resource_prefix, usage);
+            self.namespaces.add(object.namespace, usage);
+            self.namespaced_resources.add(object.namespace_prefix, usage);
+        }
+        if !is_current {
+            return self.history.add(&names::bounded(key), usage);
+        }
+        if entry.lease != 0 {
+            self.leases.add(&entry.lease.to_be_bytes(), usage);
+        }
+        if self.largest.len() < MAX_ROWS || self.largest.peek().is_some_and(|Reverse(smallest)| bytes > smallest.0) {
+            self.largest.push(Reverse((bytes, names::bounded(key).into_owned(), entry.lease != 0)));
+            if self.largest.len() > MAX_ROWS {
+                self.largest.pop();
+            }
+        }
+    }
+}

@@ -1,0 +1,93 @@
+//! The layout of kube-apiserver's keys: `ROOT/[GROUP/]RESOURCE/[NAMESPACE/]NAME`.
+
+use super::names::{MAX_NAME_BYTES, escape};
+
+/// The default `--etcd-prefix`, and those of OpenShift.
+const KNOWN_ROOTS: [&[u8]; 3] = [b"/kubernetes.io/", b"/openshift.io/", b"/registry/"];
+/// Every Kubernetes cluster has this key below its root.
+const MARKER: &[u8] = b"/namespaces/kube-system";
+/// The start of a Namespace in protobuf.
+const NAMESPACE_OBJECT: &[u8] = b"k8s\0\n\x0f\n\x02v1\x12\tNamespace";
+const MAX_ROOTS: usize = 64;
+
+/// The prefixes below which API servers store objects, longest first.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Roots(Vec<Vec<u8>>);
+
+/// The parts of an object's key.
+pub(super) struct Object<'a> {
+    /// The key up to the end of the resource.
+    pub(super) resource_prefix: &'a [u8],
+    /// The key up to the end of the namespace. For a cluster-scoped object, the same as `resource_prefix`.
+    pub(super) namespace_prefix: &'a [u8],
+    /// Empty for a cluster-scoped object.
+    pub(super) namespace: &'a [u8],
+    first: &'a [u8],
+    second: Option<&'a [u8]>,
+}
+
+/// Whether a value is protobuf, encrypted, JSON or CBOR as an API server writes it.
+pub(super) fn is_object(value: &[u8]) -> bool {
+    let starts: [&[u8]; 5] = [b"k8s\0", b"k8s:enc:", b"{\"apiVersion\"", b"{\"kind\"", b"\xd9\xd9\xf7"];
+    starts.iter().any(|start| value.starts_with(start))
+}
+
+impl Default for Roots {
+    fn default() -> Self {
+        Self(KNOWN_ROOTS.map(<[u8]>::to_vec).into())
+    }
+}
+
+impl Roots {
+    /// Adds the root of a cluster that has its own `--etcd-prefix`.
+    pub(super) fn detect(&mut self, key: &[u8], value: &[u8]) {
+        if !key.ends_with(MARKER) || key.len() > MAX_NAME_BYTES || !is_object(value) {
+            return;
+        }
+        let root = &key[..=key.len() - MARKER.len()];
+        // Below a known root, the key may be that of any object named `kube-system` in a namespace named `namespaces`.
+        let is_marker = value.starts_with(NAMESPACE_OBJECT) || self.object(key).is_none();
+        if self.0.len() < MAX_ROOTS && is_marker && !self.0.iter().any(|known| known == root) {
+            self.0.insert(self.0.partition_point(|known| known.len() >= root.len()), root.to_vec());
+        }
+    }
+
+    /// Splits a key, or a prefix of an [`Object`].
+    pub(super) fn object<'a>(&self, key: &'a [u8]) -> Option<Object<'a>> {
+        let key = &key[..key.len().min(MAX_NAME_BYTES)];
+        let root = self.0.iter().find(|root| key.starts_with(root))?;
+        let segment = |start: usize| {
+            let length = key[start..].iter().position(|byte| *byte == b'/')?;
+            Some((&key[start..start + length], start + length + 1))
+        };
+        let (first, end) = segment(root.len())?;
+        let second = segment(end).filter(|(second, _)| {
+            first.contains(&b'.') || matches!((first, *second), (b"services", b"specs" | b"endpoints") | (b"oauth", _))
+        });
+        let end = second.map_or(end, |(_, end)| end);
+        let (namespace, namespace_end) = segment(end).unwrap_or((&[], end));
+        Some(Object {
+            resource_prefix: &key[..end],
+            namespace_prefix: &key[..namespace_end],
+            namespace,
+            first,
+            second: second.map(|(second, _)| second),
+        })
+    }
+}
+
+impl Object<'_> {
+    /// The name that kubectl uses. Some resources are stored under an older name.
+    pub(super) fn resource(&self) -> String {
+        match (self.first, self.second) {
+            (b"minions", _) => "nodes".to_owned(),
+            (b"controllers", _) => "replicationcontrollers".to_owned(),
+            (b"ingress", _) => "ingresses".to_owned(),
+            (b"podsecuritypolicy", _) => "podsecuritypolicies".to_owned(),
+            (b"services", Some(b"specs")) => "services".to_owned(),
+            (b"services", Some(resource)) | (resource, None) => escape(resource),
+            (b"oauth", Some(resource)) => format!("oauth{}", escape(resource)),
+            (group, Some(resource)) => format!("{}.{}", escape(resource), escape(group)),
+        }
+    }
+}
