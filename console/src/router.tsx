@@ -105,6 +105,12 @@ const access = createRoute({
   component: lazyRouteComponent(() => import('./pages/instance/Access'), 'Access'),
 })
 
+const space = createRoute({
+  getParentRoute: () => instance,
+  path: 'space',
+  component: lazyRouteComponent(() => import('./pages/instance/Space'), 'Space'),
+})
+
 const keys = createRoute({
   getParentRoute: () => instance,
   path: 'keys',
@@ -179,7 +185,7 @@ const tree = root.addChildren([
     home,
     instances,
     create,
-    instance.addChildren([overview, connect, metrics, configuration, access, keys, snapshots, instanceTasks, events, logs]),
+    instance.addChildren([overview, connect, metrics, configuration, access, keys, space, snapshots, instanceTasks, events, logs]),
     tasks,
     audit,
     users,

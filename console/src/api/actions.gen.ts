@@ -25,6 +25,7 @@ import type {
   EtcdHealthSummary,
   EtcdImport,
   EtcdKey,
+  EtcdKeyspace,
   EtcdLease,
   EtcdMemberState,
   EtcdMetricSeries,
@@ -612,6 +613,25 @@ export interface DescribeEtcdKeysResponse {
   Next?: string | null
   Revision: number
   Writable: boolean
+  RequestId: string
+}
+
+export interface DescribeEtcdKeyspaceRequest {
+  InstanceId: string
+  SnapshotName?: string | null
+  SinceSnapshotName?: string | null
+  Prefix?: string | null
+  Depth?: number | null
+  Separator?: string | null
+  Rows?: number | null
+}
+
+export interface DescribeEtcdKeyspaceResponse {
+  State: string
+  SnapshotName: string
+  TakenAt: string
+  Percent: number
+  Analysis?: EtcdKeyspace | null
   RequestId: string
 }
 
@@ -1532,6 +1552,7 @@ export interface Actions {
   DescribeEtcdInstances: { request: DescribeEtcdInstancesRequest; response: DescribeEtcdInstancesResponse }
   DescribeEtcdInternet: { request: DescribeEtcdInternetRequest; response: DescribeEtcdInternetResponse }
   DescribeEtcdKeys: { request: DescribeEtcdKeysRequest; response: DescribeEtcdKeysResponse }
+  DescribeEtcdKeyspace: { request: DescribeEtcdKeyspaceRequest; response: DescribeEtcdKeyspaceResponse }
   DescribeEtcdLeases: { request: DescribeEtcdLeasesRequest; response: DescribeEtcdLeasesResponse }
   DescribeEtcdMemberLog: { request: DescribeEtcdMemberLogRequest; response: DescribeEtcdMemberLogResponse }
   DescribeEtcdMembers: { request: DescribeEtcdMembersRequest; response: DescribeEtcdMembersResponse }

@@ -242,6 +242,47 @@ export interface EtcdKey {
   Truncated?: boolean | null
 }
 
+export interface EtcdKeyspace {
+  Revision: number
+  CompactRevision: number
+  DatabaseBytes: number
+  FreeBytes: number
+  LeaseCount: number
+  Usage: EtcdSpace
+  Growth?: EtcdSpaceGrowth | null
+  DatabaseGrowthBytes?: number | null
+  Tables: EtcdSpaceTable[]
+}
+
+export interface EtcdSpace {
+  KeyCount: number
+  Bytes: number
+  OldRevisions: number
+  OldBytes: number
+  LeasedCount: number
+}
+
+export interface EtcdSpaceGrowth {
+  KeyCount: number
+  Bytes: number
+}
+
+export interface EtcdSpaceTable {
+  Kind: string
+  Rows: EtcdSpaceRow[]
+  Rest: EtcdSpace
+  MaxErrorBytes: number
+}
+
+export interface EtcdSpaceRow {
+  Name: string
+  Namespace?: string | null
+  Prefix?: string | null
+  GrantedSeconds?: number | null
+  Usage: EtcdSpace
+  Growth?: EtcdSpaceGrowth | null
+}
+
 export interface EtcdLease {
   Lease: string
   GrantedSeconds: number

@@ -54,6 +54,8 @@ effects! {
         blocked by [DescribeEtcdCredentials];
     LISTS_KEYS: "lists etcd keys", "会列出 etcd 中的键",
         blocked by [DescribeEtcdKeys];
+    READS_KEY_NAMES: "shows the names of etcd keys", "会显示 etcd 中的键名",
+        needs [DescribeEtcdKeys], blocked by [DescribeEtcdCredentials];
     SETS_GRAFANA_PASSWORD: "chooses the password of a new Grafana", "会设置新 Grafana 的密码",
         needs [DescribeEtcdPrometheusAccess];
     EXPOSES_METRICS: "makes the instance's metrics readable through a Prometheus", "可用于通过 Prometheus 读取该实例的指标",

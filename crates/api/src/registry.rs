@@ -73,6 +73,7 @@ macro_rules! for_each_action {
             DescribeEtcdInstances,
             DescribeEtcdInternet,
             DescribeEtcdKeys,
+            DescribeEtcdKeyspace,
             DescribeEtcdLeases,
             DescribeEtcdMemberLog,
             DescribeEtcdMembers,

@@ -72,6 +72,8 @@ pub(crate) enum Pace {
     Full,
     /// The cluster serves clients at the same time.
     Background,
+    /// A person waits for it while the cluster serves, and the file is only read.
+    Reading,
     /// Nothing waits for it.
     Gentle,
 }
@@ -81,7 +83,7 @@ impl Pace {
     fn nice(self) -> i32 {
         match self {
             Self::Full => 0,
-            Self::Background => 5,
+            Self::Background | Self::Reading => 5,
             Self::Gentle => 19,
         }
     }
@@ -90,7 +92,7 @@ impl Pace {
     /// that was done, opens with the seal, and decompresses to what its checksum says, holds the same:
     /// that is enough where a cluster waits.
     fn checks(self) -> bool {
-        self != Self::Full
+        !matches!(self, Self::Full | Self::Reading)
     }
 
     /// Runs `work` on a thread of its own: those of a pool could not be given back their priority.

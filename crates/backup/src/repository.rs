@@ -276,6 +276,26 @@ impl Repository {
         Err(Subject { key: key.clone(), instance: instance.clone(), id: id.clone() }.damaged(OTHERWISE))
     }
 
+    /// Decrypts a snapshot into a file in `dir` that has no name, so that nothing remains once it is closed, even after
+    /// a crash. The checks are those of [`extract`](Self::extract).
+    pub async fn extract_unnamed(
+        &self,
+        key: &BackupKey,
+        instance: &InstanceId,
+        id: &SnapshotId,
+        dir: &Path,
+        progress: &Progress,
+    ) -> Result<File> {
+        let failure = || Error::io(format!("use a temporary file in {}", dir.display()));
+        let file = tempfile::tempfile_in(dir).map_err(failure())?;
+        let writer = file.try_clone().map_err(failure())?;
+        let manifest = self.bring_out(key, instance, id, Some(writer), Pace::Reading, progress).await?;
+        if ends_as(&file, &manifest.contents).map_err(failure())? {
+            return Ok(file);
+        }
+        Err(Subject { key: key.clone(), instance: instance.clone(), id: id.clone() }.damaged(OTHERWISE))
+    }
+
     pub(crate) async fn extract_at(
         &self,
         pace: Pace,

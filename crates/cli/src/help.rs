@@ -20,7 +20,7 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 8] = [
     ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
-    ("Inspect", &["status", "list", "get", "members", "top", "alarm", "events", "logs", "tasks", "wait"]),
+    ("Inspect", &["status", "list", "get", "members", "top", "analyze", "alarm", "events", "logs", "tasks", "wait"]),
     ("Change", &["apply", "diff", "resize", "upgrade", "modify", "settings", "cancel", "protect", "delete"]),
     (
         "Maintain and repair",

@@ -3,6 +3,7 @@
 mod access;
 mod accounts;
 mod address;
+mod analyze;
 mod api;
 mod apply;
 mod arguments;
@@ -208,6 +209,8 @@ enum Command {
     Credentials(credentials::Credentials),
     /// Run the matching etcdctl against an instance: cetcd ctl ID -- get --prefix /
     Ctl(ctl::Ctl),
+    /// Show what takes the space in an instance or a snapshot file
+    Analyze(analyze::Analyze),
     /// Change the number of members and wait until they are serving
     #[command(visible_alias = "scale")]
     Resize(change::Resize),
@@ -428,6 +431,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
+        Command::Analyze(wanted) => analyze::run(global, wanted),
         Command::Ctl(ctl) => return ctl::run(&global, &ctl),
         Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,
         Command::Renew(renew) => change::renew(&Client::open(&global)?, &renew, global.output)?,

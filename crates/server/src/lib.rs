@@ -4,6 +4,7 @@
 
 pub mod advisories;
 pub mod agent;
+mod analyses;
 pub mod api_certificate;
 mod audit_copy;
 pub mod bundle;

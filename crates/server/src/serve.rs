@@ -152,7 +152,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     alert_metrics.register(&mut registry);
     let probe = storage_probe(&base, &backups);
     let imports = imports(&base, &backups, &world.leadership)?;
-    let service = service(&base, (world.clusters(), hosts), Arc::new(ForHandlers(backups)), &monitor, &accounts)?;
+    let service = service(&base, (world.clusters(), hosts), Arc::new(ForHandlers::new(backups)), &monitor, &accounts)?;
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);

@@ -12,11 +12,11 @@ use cetcd_core::{
     clock::SystemClock,
 };
 use cetcd_recovery::{StoreCopies, fence};
-use cetcd_service::{BackupStorage, Transferred};
+use cetcd_service::{AnalysisRequest, AnalysisState, BackupStorage, Transferred};
 use cetcd_store::{Store, seal::Sealer};
 use secrecy::ExposeSecret;
 
-use crate::{settings::Settings, system::SystemEntropy};
+use crate::{analyses::Analyses, settings::Settings, system::SystemEntropy};
 
 /// Where snapshots are while they are restored or tested, in the data directory.
 pub const WORK_DIR: &str = "backup-work";
@@ -74,7 +74,14 @@ pub fn backups(
 }
 
 /// Backup storage as the API's handlers read it.
-pub struct ForHandlers(pub Arc<StoredBackups>);
+pub struct ForHandlers(Arc<StoredBackups>, Arc<Analyses>);
+
+impl ForHandlers {
+    /// Reads from `backups`.
+    pub fn new(backups: Arc<StoredBackups>) -> Self {
+        Self(Arc::clone(&backups), Analyses::new(backups))
+    }
+}
 
 #[async_trait::async_trait]
 impl BackupStorage for ForHandlers {
@@ -88,6 +95,10 @@ impl BackupStorage for ForHandlers {
 
     async fn locate(&self, snapshot: &Snapshot) -> Finding {
         self.0.locate_one(snapshot).await
+    }
+
+    async fn analyze(&self, request: AnalysisRequest) -> AnalysisState {
+        self.1.poll(request).await
     }
 
     fn transferred(&self, what: &str) -> Option<Transferred> {

@@ -49,6 +49,7 @@ pub use handlers::{
     backups::storage::{BackupStorage, Transferred, Unlisted},
     billing::usage::{Charging, Prices},
     data::keys::KeyAccess,
+    data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
     monitoring::{
         discovery::{Discovery, StoredTargets},
         prometheus::PrometheusCatalogue,

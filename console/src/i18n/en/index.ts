@@ -10,6 +10,7 @@ import { keys } from './keys'
 import { operations } from './operations'
 import { outage } from './outage'
 import { snapshots } from './snapshots'
+import { space } from './space'
 import { users } from './users'
 import { words } from './words'
 
@@ -22,6 +23,7 @@ export const en = {
   ...configuration,
   ...snapshots,
   ...keys,
+  ...space,
   ...operations,
   ...api,
   ...users,

@@ -11,6 +11,7 @@ import { keys } from './keys'
 import { operations } from './operations'
 import { outage } from './outage'
 import { snapshots } from './snapshots'
+import { space } from './space'
 import { users } from './users'
 import { words } from './words'
 
@@ -23,6 +24,7 @@ export const zh: Table = {
   ...configuration,
   ...snapshots,
   ...keys,
+  ...space,
   ...operations,
   ...api,
   ...users,

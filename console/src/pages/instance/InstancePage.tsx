@@ -61,6 +61,9 @@ export function InstancePage() {
         <Link to="/instances/$id/keys" params={{ id }} search={{}}>
           {t('instance.keys')}
         </Link>
+        <Link to="/instances/$id/space" params={{ id }}>
+          {t('space.title')}
+        </Link>
         <Link to="/instances/$id/snapshots" params={{ id }}>
           {t('instance.snapshots')}
         </Link>

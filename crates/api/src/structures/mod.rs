@@ -9,6 +9,7 @@ mod identity;
 mod import;
 mod inspect;
 mod instance;
+mod keyspace;
 mod prometheus;
 mod query;
 mod settings;
@@ -30,6 +31,7 @@ pub use identity::{
 pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
+pub use keyspace::{EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};
 pub use query::{EtcdSubnet, Filter, RegionInstance, VersionInstance};
 pub use settings::{

@@ -165,6 +165,10 @@ impl BackupStorage for Storage {
         cetcd_core::backup::Finding::At(snapshot.location.clone().unwrap_or_default())
     }
 
+    async fn analyze(&self, _: cetcd_service::AnalysisRequest) -> cetcd_service::AnalysisState {
+        cetcd_service::AnalysisState::Failed("this storage has no snapshots".to_owned())
+    }
+
     fn transferred(&self, _: &str) -> Option<Transferred> {
         None
     }

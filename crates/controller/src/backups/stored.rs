@@ -142,6 +142,17 @@ impl StoredBackups {
         Ok(())
     }
 
+    /// Returns the plain snapshot as a file without a name. Fails first if the disk has no room for it.
+    pub async fn open_plain(&self, snapshot: &Snapshot, progress: &Progress) -> Result<std::fs::File, BackupError> {
+        let place = self.place_of(snapshot).await?;
+        let key = self.known_key(&snapshot.instance, &place).await?;
+        let (dir, bytes) = (self.restores(), snapshot.contents.as_ref().map_or(0, |contents| contents.bytes));
+        make_private_dir(&dir).await?;
+        cetcd_backup::restore::require_room(&dir, bytes)
+            .map_err(|error| BackupError { reason: error.to_string(), cause: Cause::Refused })?;
+        Ok(place.repository.extract_unnamed(&key, &snapshot.instance, &object_id(snapshot)?, &dir, progress).await?)
+    }
+
     /// Reads the snapshot whole and checks every bit.
     pub async fn verify(&self, snapshot: &Snapshot, progress: &Progress) -> Result<(), BackupError> {
         let place = self.place_of(snapshot).await?;

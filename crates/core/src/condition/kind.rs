@@ -116,8 +116,8 @@ conditions! {
     SpaceLeft {
         Critical, alert: "EtcdOutOfSpace", next: "cetcd settings ID --disk-size GB",
         trouble: "the backend quota is exhausted" / "后端配额已用尽",
-        advice: "Delete keys. Within seconds, cetcd compacts the history, defragments the members and allows writes again. Alternatively, raise the quota with `cetcd settings ID --disk-size GB`. The quota is half the disk size, up to 8 GiB."
-            / "请删除部分键：几秒内会压缩历史版本、整理碎片，然后恢复写入。也可以提高配额（为存储的一半，最多 8 GiB）：`cetcd settings ID --disk-size GB`。",
+        advice: "Delete keys. `cetcd analyze ID --fresh` shows which ones take the space. Within seconds, cetcd compacts the history, defragments the members and allows writes again. Alternatively, raise the quota with `cetcd settings ID --disk-size GB`. The quota is half the disk size, up to 8 GiB."
+            / "请删除部分键（`cetcd analyze ID --fresh` 可显示哪些键占用了空间）：几秒内会压缩历史版本、整理碎片，然后恢复写入。也可以提高配额（为存储的一半，最多 8 GiB）：`cetcd settings ID --disk-size GB`。",
     }
     /// Every certificate was replaced in time.
     CertificatesFresh {
@@ -172,8 +172,8 @@ conditions! {
     QuotaLeft {
         Warning, alert: "EtcdQuotaNearlyUsed", next: "cetcd settings ID --disk-size GB",
         trouble: "the database is close to its quota" / "后端用量接近配额",
-        advice: "Writes are rejected once the quota is reached. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
-            / "配额用尽后将无法写入。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
+        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
+            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
     }
     /// Little of the backends is free pages.
     Fragmentation {

@@ -4,5 +4,6 @@ pub(crate) mod clusters;
 pub(crate) mod edit;
 pub(crate) mod etcd_users;
 pub(crate) mod keys;
+pub(crate) mod keyspace;
 pub(crate) mod members;
 pub(crate) mod rpc_methods;

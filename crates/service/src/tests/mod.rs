@@ -358,6 +358,10 @@ impl BackupStorage for Storage {
         Finding::At("file:///backups".to_owned())
     }
 
+    async fn analyze(&self, _: crate::AnalysisRequest) -> crate::AnalysisState {
+        crate::AnalysisState::Waiting
+    }
+
     fn transferred(&self, what: &str) -> Option<Transferred> {
         self.transfers.lock().unwrap().get(what).copied()
     }

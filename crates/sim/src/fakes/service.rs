@@ -98,6 +98,10 @@ impl BackupStorage for Outside {
         }
     }
 
+    async fn analyze(&self, _: cetcd_service::AnalysisRequest) -> cetcd_service::AnalysisState {
+        cetcd_service::AnalysisState::Failed("simulated snapshots have no keys".to_owned())
+    }
+
     fn transferred(&self, _: &str) -> Option<Transferred> {
         None
     }

@@ -9,7 +9,7 @@ use cetcd_core::{
     backup::{Finding, Snapshot, Trouble, TroubleKind, bucket_for_requests},
 };
 
-use crate::Service;
+use crate::{AnalysisRequest, AnalysisState, Service};
 
 /// Read access to backup storage.
 #[async_trait]
@@ -19,6 +19,10 @@ pub trait BackupStorage: Send + Sync + 'static {
 
     /// Looks for a stored snapshot's objects.
     async fn locate(&self, snapshot: &Snapshot) -> Finding;
+
+    /// Starts an analysis, or joins the same one. Returns within a few seconds. The analysis continues only while it is
+    /// asked for again.
+    async fn analyze(&self, request: AnalysisRequest) -> AnalysisState;
 
     /// The progress of the upload of this object or the download for this restore, if it is running. Called for every row of
     /// a listing, so it must not wait.

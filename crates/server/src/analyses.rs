@@ -1,0 +1,170 @@
+//! Runs keyspace analyses in the background, for as long as somebody asks for them.
+
+use std::{
+    sync::{Arc, Mutex, PoisonError},
+    time::Duration,
+};
+
+use anyhow::{Context, Result};
+use cetcd_backup::Progress;
+use cetcd_controller::backups::StoredBackups;
+use cetcd_core::backup::Snapshot;
+use cetcd_etcd::keyspace::{self, Analysis, Control, Options, Report};
+use cetcd_service::{AnalysisRequest, AnalysisState};
+use tokio::{
+    sync::{Notify, Semaphore, watch},
+    time::timeout,
+};
+
+/// How long a request waits for the result. Far below the timeouts of clients and proxies.
+const WAIT: Duration = Duration::from_secs(5);
+/// An analysis is cancelled, or its result forgotten, if nobody asks for it for this long.
+const ABANDONED_AFTER: Duration = Duration::from_secs(30);
+/// The most unfinished analyses of one account, and the most analyses in all.
+const MAX_PER_ACCOUNT: usize = 4;
+const MAX_JOBS: usize = 32;
+
+/// The analyses of this process.
+pub struct Analyses {
+    backups: Arc<StoredBackups>,
+    /// The oldest first.
+    jobs: Mutex<Vec<Arc<Job>>>,
+    /// One analysis runs at a time, which bounds the memory and the disk space of all.
+    turn: Semaphore,
+}
+
+struct Job {
+    request: AnalysisRequest,
+    /// The progress for the snapshot, and for the earlier one.
+    steps: [Step; 2],
+    state: watch::Sender<AnalysisState>,
+    asked: Notify,
+}
+
+#[derive(Default)]
+struct Step {
+    download: Progress,
+    scan: Arc<Control>,
+}
+
+impl Analyses {
+    pub fn new(backups: Arc<StoredBackups>) -> Arc<Self> {
+        Arc::new(Self { backups, jobs: Mutex::default(), turn: Semaphore::new(1) })
+    }
+
+    /// Starts the analysis unless it exists, and waits briefly for its result.
+    pub async fn poll(self: &Arc<Self>, request: AnalysisRequest) -> AnalysisState {
+        let Some(job) = self.find_or_start(request) else { return AnalysisState::Busy };
+        job.asked.notify_one();
+        let _ = timeout(WAIT, job.state.subscribe().wait_for(is_finished)).await;
+        let state = job.state.borrow().clone();
+        match state {
+            AnalysisState::Running(_) => return AnalysisState::Running(job.percent()),
+            AnalysisState::Failed(_) => self.forget(&job),
+            _ => {}
+        }
+        state
+    }
+
+    fn find_or_start(self: &Arc<Self>, request: AnalysisRequest) -> Option<Arc<Job>> {
+        let mut jobs = self.jobs.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(job) = jobs.iter().find(|job| identity(&job.request) == identity(&request)) {
+            return Some(Arc::clone(job));
+        }
+        let own = jobs.iter().filter(|job| job.request.snapshot.account == request.snapshot.account);
+        if own.filter(|job| !is_finished(&job.state.borrow())).count() >= MAX_PER_ACCOUNT {
+            return None;
+        }
+        if jobs.len() >= MAX_JOBS {
+            let oldest = jobs.iter().position(|job| is_finished(&job.state.borrow()))?;
+            jobs.remove(oldest);
+        }
+        let state = watch::Sender::new(AnalysisState::Waiting);
+        let job = Arc::new(Job { request, steps: Default::default(), state, asked: Notify::new() });
+        jobs.push(Arc::clone(&job));
+        tokio::spawn(Arc::clone(self).run(Arc::clone(&job)));
+        Some(job)
+    }
+
+    fn forget(&self, job: &Arc<Job>) {
+        self.jobs.lock().unwrap_or_else(PoisonError::into_inner).retain(|other| !Arc::ptr_eq(other, job));
+    }
+
+    async fn run(self: Arc<Self>, job: Arc<Job>) {
+        let result = tokio::select! {
+            result = self.report(&job) => Some(result),
+            () = job.abandoned() => None,
+        };
+        if let Some(result) = result {
+            job.state.send_replace(match result {
+                Ok(report) => AnalysisState::Done(Arc::new(report)),
+                Err(error) => {
+                    AnalysisState::Failed(format!("{error:#}").replace("; the operation will be retried", ""))
+                }
+            });
+            // Does not keep the result alive if a newer analysis displaces it.
+            let finished = Arc::downgrade(&job);
+            drop(job);
+            tokio::time::sleep(ABANDONED_AFTER).await;
+            if let Some(job) = finished.upgrade() {
+                self.forget(&job);
+            }
+        } else {
+            self.forget(&job);
+        }
+    }
+
+    async fn report(&self, job: &Job) -> Result<Report> {
+        let _turn = self.turn.acquire().await?;
+        job.state.send_replace(AnalysisState::Running(0));
+        let request = &job.request;
+        let now = self.analyze(&request.snapshot, &request.options, &job.steps[0]).await?;
+        let earlier = match &request.since {
+            Some(since) => {
+                let analysis = self.analyze(since, &request.options, &job.steps[1]).await;
+                Some(analysis.with_context(|| format!("cannot analyze the earlier snapshot {}", since.name))?)
+            }
+            None => None,
+        };
+        let rows = request.rows;
+        Ok(tokio::task::spawn_blocking(move || Report::new(&now, earlier.as_ref(), rows)).await?)
+    }
+
+    async fn analyze(&self, snapshot: &Snapshot, options: &Options, step: &Step) -> Result<Analysis> {
+        /// Stops the blocking scan if this future is dropped, also at shutdown.
+        struct CancelOnDrop<'a>(&'a Control);
+        impl Drop for CancelOnDrop<'_> {
+            fn drop(&mut self) {
+                self.0.cancel();
+            }
+        }
+
+        let file = self.backups.open_plain(snapshot, &step.download).await?;
+        let (options, control, _cancel) = (options.clone(), Arc::clone(&step.scan), CancelOnDrop(&step.scan));
+        Ok(tokio::task::spawn_blocking(move || keyspace::analyze(&file, &options, &control)).await??)
+    }
+}
+
+impl Job {
+    async fn abandoned(&self) {
+        while timeout(ABANDONED_AFTER, self.asked.notified()).await.is_ok() {}
+    }
+
+    /// The download and the scan count as half each.
+    fn percent(&self) -> u64 {
+        let snapshots = std::iter::once(&self.request.snapshot).chain(&self.request.since);
+        let total: u64 = snapshots.filter_map(|snapshot| Some(snapshot.contents.as_ref()?.bytes)).sum();
+        let done: u64 = self.steps.iter().map(|step| step.download.done() + step.scan.read_bytes()).sum();
+        (done * 50 / total.max(1)).min(99)
+    }
+}
+
+fn is_finished(state: &AnalysisState) -> bool {
+    matches!(state, AnalysisState::Done(_) | AnalysisState::Failed(_))
+}
+
+/// Names snapshots by their objects, because a snapshot's name can be reused.
+fn identity(request: &AnalysisRequest) -> (&str, &str, Option<&str>, &Options, usize) {
+    let since = request.since.as_ref().map(|since| since.object.as_str());
+    (request.snapshot.instance.as_str(), &request.snapshot.object, since, &request.options, request.rows)
+}

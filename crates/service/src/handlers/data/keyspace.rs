@@ -1,0 +1,183 @@
+//! DescribeEtcdKeyspace: what takes the space in a snapshot. See `docs/design/keyspace-analysis.md`.
+
+use std::sync::Arc;
+
+use cetcd_api::{
+    Code, Effect, Error,
+    actions::{DescribeEtcdKeyspace, DescribeEtcdKeyspaceRequest, DescribeEtcdKeyspaceResponse},
+    structures::{EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable},
+};
+use cetcd_core::backup::{Snapshot, SnapshotState};
+use cetcd_etcd::keyspace::{DEFAULT_ROWS, Growth, Options, Report, Row, Table, Usage, unescape};
+
+use crate::{
+    Context, Handler, KeyAccess, Service,
+    handlers::{
+        backups::{
+            snapshots::{not_found, not_taken},
+            storage::unusable,
+        },
+        lookup::{time, well_formed},
+    },
+};
+
+/// An analysis of stored snapshots.
+#[derive(Debug, Clone)]
+pub struct AnalysisRequest {
+    /// The snapshot to analyze.
+    pub snapshot: Arc<Snapshot>,
+    /// The snapshot to compare with.
+    pub since: Option<Arc<Snapshot>>,
+    /// The keys to count, and their grouping.
+    pub options: Options,
+    /// The most rows in each table.
+    pub rows: usize,
+}
+
+/// The state of an analysis.
+#[derive(Debug, Clone)]
+pub enum AnalysisState {
+    /// Another analysis runs first.
+    Waiting,
+    /// The progress in percent.
+    Running(u64),
+    /// The result.
+    Done(Arc<Report>),
+    /// Too many analyses are waiting, so this one was not started.
+    Busy,
+    /// The reason of the failure. The next request starts the analysis again.
+    Failed(String),
+}
+
+impl Handler<DescribeEtcdKeyspace> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdKeyspaceRequest,
+    ) -> Result<DescribeEtcdKeyspaceResponse, Error> {
+        context.require_effect(Effect::READS_KEY_NAMES, &context.instance(&request.instance_id))?;
+        let snapshots = self.visible_snapshots(context, &request.instance_id)?;
+        let id = well_formed(&request.instance_id)?;
+        self.key_access.require(KeyAccess::Read)?;
+        let (options, rows) = keyspace_options(&request)?;
+        let named = |name: Option<&str>| {
+            let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
+            let snapshot = snapshots.iter().find(|snapshot| snapshot.name == name && !snapshot.deleting);
+            let snapshot = snapshot.ok_or_else(|| not_found(&id, name))?;
+            match &snapshot.trouble {
+                Some(trouble) if snapshot.is_missing() => Err(unusable(name, trouble)),
+                _ if snapshot.state == SnapshotState::Failed => Err(not_taken(snapshot)),
+                _ => Ok(Some(Arc::clone(snapshot))),
+            }
+        };
+        let newest = || snapshots.iter().find(|snapshot| snapshot.is_good()).cloned();
+        let snapshot =
+            named(request.snapshot_name.as_deref())?.or_else(newest).ok_or_else(|| no_snapshot(id.as_str()))?;
+        let since = named(request.since_snapshot_name.as_deref())?;
+        let (snapshot_name, taken_at) = (snapshot.name.clone(), time(snapshot.taken_at()));
+        let state = if snapshot.is_stored() && since.as_ref().is_none_or(|since| since.is_stored()) {
+            self.storage.analyze(AnalysisRequest { snapshot, since, options, rows }).await
+        } else {
+            AnalysisState::Waiting
+        };
+        let (state, percent, analysis) = match state {
+            AnalysisState::Waiting => ("waiting", 0, None),
+            AnalysisState::Running(percent) => ("running", percent, None),
+            AnalysisState::Done(report) => ("done", 100, Some(keyspace_of(&report))),
+            AnalysisState::Busy => return Err(busy()),
+            AnalysisState::Failed(reason) => return Err(failed(&snapshot_name, &reason)),
+        };
+        Ok(DescribeEtcdKeyspaceResponse { state: state.to_owned(), snapshot_name, taken_at, percent, analysis })
+    }
+}
+
+/// Returns the options and the number of rows that a request asks for.
+pub fn keyspace_options(request: &DescribeEtcdKeyspaceRequest) -> Result<(Options, usize), Error> {
+    let default = Options::default();
+    let prefix = unescape(request.prefix.as_deref().unwrap_or_default()).ok_or_else(|| {
+        Error::new(
+            Code::InvalidParameterValue,
+            r"`Prefix` has an invalid escape. Write a byte as `\xNN`, and a backslash as `\\`.",
+            r"`Prefix` 中的转义无效。字节请写作 `\xNN`，反斜杠请写作 `\\`。",
+        )
+    })?;
+    let separator = match unescape(request.separator.as_deref().unwrap_or_default()).as_deref() {
+        Some([]) => default.separator,
+        Some([byte]) => *byte,
+        _ => {
+            return Err(Error::new(
+                Code::InvalidParameterValue,
+                r"`Separator` must be one byte, such as `:` or `\x00`.",
+                r"`Separator` 必须是单个字节，例如 `:` 或 `\x00`。",
+            ));
+        }
+    };
+    let count = |given: Option<u64>, default| given.and_then(|given| usize::try_from(given).ok()).unwrap_or(default);
+    Ok((Options { prefix, separator, depth: count(request.depth, default.depth) }, count(request.rows, DEFAULT_ROWS)))
+}
+
+/// Converts a report to its form in the API.
+pub fn keyspace_of(report: &Report) -> EtcdKeyspace {
+    let usage = |usage: Usage| EtcdSpace {
+        key_count: usage.keys,
+        bytes: usage.bytes,
+        old_revisions: usage.old_revisions,
+        old_bytes: usage.old_bytes,
+        leased_count: usage.leased_keys,
+    };
+    let growth = |growth: Growth| EtcdSpaceGrowth { key_count: growth.keys, bytes: growth.bytes };
+    let row = |row: &Row| EtcdSpaceRow {
+        name: row.name.clone(),
+        namespace: row.namespace.clone(),
+        prefix: row.prefix.clone(),
+        granted_seconds: row.granted_seconds,
+        usage: usage(row.usage),
+        growth: row.growth.map(growth),
+    };
+    let table = |table: &Table| EtcdSpaceTable {
+        kind: table.kind.as_str().to_owned(),
+        rows: table.rows.iter().map(row).collect(),
+        rest: usage(table.rest),
+        max_error_bytes: table.max_error_bytes,
+    };
+    let now = report.summary;
+    EtcdKeyspace {
+        revision: now.revision,
+        compact_revision: now.compact_revision,
+        database_bytes: now.database_bytes,
+        free_bytes: now.free_bytes,
+        lease_count: now.leases,
+        usage: usage(now.usage),
+        growth: report.earlier.map(|then| growth(Growth::between(then.usage, now.usage))),
+        database_growth_bytes: report
+            .earlier
+            .map(|then| now.database_bytes.wrapping_sub(then.database_bytes).cast_signed()),
+        tables: report.tables.iter().map(table).collect(),
+    }
+}
+
+fn no_snapshot(id: &str) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` has no usable snapshot. Take one and analyze it with `cetcd analyze {id} --fresh`."
+        ),
+        format!("实例 `{id}` 没有可用的快照。请用 `cetcd analyze {id} --fresh` 创建快照并分析。"),
+    )
+}
+
+fn busy() -> Error {
+    Error::new(
+        Code::ResourceInUse,
+        "Too many analyses are waiting. Try again in a minute.",
+        "等待中的分析过多，请一分钟后重试。",
+    )
+}
+
+fn failed(name: &str, reason: &str) -> Error {
+    Error::new(
+        Code::ResourceUnavailable,
+        format!("The analysis of snapshot `{name}` failed: {reason}."),
+        format!("快照 `{name}` 分析失败：{reason}。"),
+    )
+}
