@@ -114,6 +114,7 @@ def shell():
     folder, _ = found()
     settings = {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus" if folder else ""}
     settings |= {"CETCD_INTERNET_ADDRESS": "127.255.0.1", "CETCD_INTERNET_PORTS": f"{(port := free_port())}-{port}"}
+    settings["CETCD_CONSOLE_KEYS"] = "read"
     with alertmanager() as url:
         server = Server({**settings, "CETCD_ALERTS_ALERTMANAGER": url})
         try:

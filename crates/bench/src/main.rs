@@ -3,6 +3,7 @@
 //!
 //! The table is on stdout, progress on stderr. Nothing keeps running, whichever way it ends.
 
+mod analyze;
 mod api;
 mod backup;
 mod bare;
@@ -73,6 +74,9 @@ struct Arguments {
     /// Megabytes of values in the imported snapshot [default: 1000, or 50 with --quick]
     #[arg(long, value_name = "MB", value_parser = clap::value_parser!(u64).range(1..=5000))]
     import_megabytes: Option<u64>,
+    /// Megabytes of values in the analyzed snapshot [default: 1000, or 50 with --quick]
+    #[arg(long, value_name = "MB", value_parser = clap::value_parser!(u64).range(1..=5000))]
+    analyze_megabytes: Option<u64>,
     /// The source's revision, to be noted with the machine
     #[arg(long, value_name = "TEXT")]
     revision: Option<String>,
@@ -107,6 +111,7 @@ enum Part {
     Backup,
     Defrag,
     Import,
+    Analyze,
 }
 
 impl Part {
@@ -120,6 +125,7 @@ impl Part {
             Self::Backup => "backup",
             Self::Defrag => "defrag",
             Self::Import => "import",
+            Self::Analyze => "analyze",
         }
     }
 
@@ -133,6 +139,7 @@ impl Part {
             Self::Backup => backup::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
             Self::Import => import::measure(bench).await,
+            Self::Analyze => analyze::measure(bench).await,
         }
     }
 }
@@ -147,6 +154,7 @@ struct Bench {
     used_version: Option<String>,
     connections: usize,
     import_megabytes: Option<u64>,
+    analyze_megabytes: Option<u64>,
 }
 
 impl Bench {
@@ -249,6 +257,7 @@ async fn measure(arguments: &Arguments, dir: &Path) -> Result<Report> {
         used_version: None,
         connections: arguments.connections.into(),
         import_megabytes: arguments.import_megabytes,
+        analyze_megabytes: arguments.analyze_megabytes,
     };
     let mut sections = Vec::new();
     for part in Part::value_variants() {

@@ -41,6 +41,7 @@ impl Server {
             }
         }
         command.env("CETCD_LIMITS_REQUESTS_PER_SECOND", "0").env("CETCD_LIMITS_INSTANCES_PER_REGION", "50");
+        command.env("CETCD_CONSOLE_KEYS", "read");
         command.stdin(Stdio::null()).stdout(file.try_clone()?).stderr(file);
         // Control-C is for us: we delete what there is before it ends.
         command.process_group(0);

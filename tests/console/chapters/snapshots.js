@@ -47,6 +47,15 @@ chapter('a snapshot is shared with other accounts, and with none again', async (
   await page.getByRole('definition').getByText('No other accounts').waitFor();
 });
 
+chapter('a snapshot is analyzed, and a prefix opens its own keys', async ({ page }) => {
+  await tab('Space').click();
+  await page.getByRole('region', { name: 'Prefixes' }).getByRole('button', { name: 'orders/', exact: true }).click();
+  await page.getByText('Keys below orders/').waitFor();
+  await page.getByRole('region', { name: 'Largest keys' }).getByText(/^orders\//).first().waitFor();
+  await isSound(page, 'space');
+  await tab('Snapshots').click();
+});
+
 chapter('policies are made, changed and deleted', async ({ page }) => {
   await page.getByRole('button', { name: 'Create policy' }).click();
   await dialog().getByLabel('Policy').fill('nightly');

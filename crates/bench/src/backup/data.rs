@@ -10,7 +10,7 @@ use tokio::task::JoinSet;
 use crate::{etcd::client, figures::number, instance::Instance};
 
 /// Bytes of a value.
-const VALUE_BYTES: usize = 1000;
+pub const VALUE_BYTES: usize = 1000;
 /// Puts of one transaction: etcd takes at most 128.
 const PUTS: u64 = 100;
 /// Connections that fill it.

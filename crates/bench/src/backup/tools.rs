@@ -58,6 +58,13 @@ impl Tools {
         run(command, &files.dir).await
     }
 
+    /// Runs `etcdutl snapshot status`, and returns how many seconds it took.
+    pub async fn status(&self, snapshot: &Path, dir: &Path) -> Result<f64> {
+        let mut command = Command::new(&self.restore);
+        command.args(["snapshot", "status"]).arg(snapshot);
+        run(command, dir).await
+    }
+
     /// `etcdutl snapshot restore` with these further flags, which has its own check of the file's hash.
     pub async fn restore(&self, snapshot: &Path, flags: &[String], dir: &Path) -> Result<f64> {
         let mut command = Command::new(&self.restore);

@@ -1,0 +1,128 @@
+//! Analyzing a keyspace, compared with `etcdutl snapshot status`, at two sizes.
+
+use std::{fs, path::Path, time::Instant};
+
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use tokio::process::Command;
+
+use crate::{
+    Bench,
+    backup::{
+        data,
+        take::{growing, verified},
+        tools::{Files, Tools},
+    },
+    figures::{extremes, median, number, spread_seconds},
+    instance::Instance,
+    report::{Row, Section, Target},
+    server::Server,
+};
+
+/// The ratio's target is for this many megabytes of values. With little data, starting a program takes most of the time.
+const FULL_MEGABYTES: u64 = 1000;
+const SNAPSHOT: &str = "analyzed";
+
+/// The samples for one keyspace.
+#[derive(Default)]
+struct Samples {
+    file_bytes: u64,
+    file: Vec<f64>,
+    stored: Vec<f64>,
+    status: Vec<f64>,
+    growth_mib: Vec<f64>,
+}
+
+/// Analyzes a tenth of the keys, then all.
+pub async fn measure(bench: &mut Bench) -> Result<Section> {
+    let home = bench.home("analyze")?;
+    let server = Server::start(&bench.cetcd, &home).await?;
+    let version = bench.version(&server).await?;
+    let megabytes = bench.analyze_megabytes.unwrap_or(if bench.quick { 50 } else { FULL_MEGABYTES });
+    let tenth = sample(bench, &server, &home, &version, megabytes * 100_000).await?;
+    let full = sample(bench, &server, &home, &version, megabytes * 1_000_000).await?;
+    server.stop().await?;
+
+    let mut section = Section::new("analyze");
+    let (size, rounds) = (number(full.file_bytes) / 1e9, full.file.len());
+    for (name, ours, tenth) in [("file", &full.file, &tenth.file), ("stored snapshot", &full.stored, &tenth.stored)] {
+        let row = Row::new(format!("analysis of a {name} of {size:.2} GB, median of {rounds}"), spread_seconds(ours))
+            .against(format!("etcdutl snapshot status {}", spread_seconds(&full.status)));
+        let ratio = median(ours) / median(&full.status);
+        section.rows.push(if megabytes < FULL_MEGABYTES {
+            row.ratio(ratio)
+        } else {
+            row.ratio_to_hold(ratio, Target::AtMost(1.5))
+        });
+        section.rows.push(
+            Row::new(format!("analysis of a {name} with ten times the keys"), spread_seconds(ours))
+                .against(format!("a tenth {}", spread_seconds(tenth)))
+                .ratio_to_hold(median(ours) / median(tenth), Target::AtMost(12.0)),
+        );
+    }
+    let growth = extremes(&tenth.growth_mib).1.max(extremes(&full.growth_mib).1);
+    section.rows.push(Row::new("peak memory growth of serve during the analysis", format!("{growth:.1} MiB")));
+    section.sample("analyze_file_seconds", &full.file);
+    section.sample("analyze_stored_seconds", &full.stored);
+    section.sample("snapshot_status_seconds", &full.status);
+    section.sample("analyze_growth_mib", &full.growth_mib);
+    section.sample("tenth_analyze_file_seconds", &tenth.file);
+    section.sample("tenth_analyze_stored_seconds", &tenth.stored);
+    Ok(section)
+}
+
+/// Writes `bytes` of values, then reads their snapshot in the three ways in turns.
+async fn sample(bench: &Bench, server: &Server, home: &Path, version: &str, bytes: u64) -> Result<Samples> {
+    let dir = home.join(format!("by-hand-{bytes}"));
+    let file = dir.join("snapshot.db");
+    let instance = Instance::create(server, "analyzed", 1, version).await?;
+    let id = instance.id.as_str();
+    let policy = json!({ "InstanceId": id, "SnapshotPolicyName": "default-backup-policy" });
+    server.api.call("DeleteEtcdSnapshotPolicy", &policy).await?;
+    data::fill(&instance, bytes).await?;
+    let tools = Tools::of_members(&instance.members(server))?;
+    tools.save(instance.endpoint, &Files::write(&dir, &instance.credentials)?, &file).await?;
+    server.api.call("CreateEtcdSnapshot", &json!({ "InstanceId": id, "SnapshotName": SNAPSHOT })).await?;
+    // The restore test would compete for the cores.
+    verified(server, id, SNAPSHOT).await?;
+
+    let mut samples = Samples { file_bytes: fs::metadata(&file)?.len(), ..Samples::default() };
+    let (path, keys) = (file.to_str().context("the path must be valid UTF-8")?, bytes / data::VALUE_BYTES as u64);
+    let rounds = if bench.quick { 2 } else { 5 };
+    // Round 0 warms up.
+    for round in 0..=rounds {
+        // Another number of rows makes another request, which the server's last result does not answer.
+        let top = format!("--top={}", 10 + round);
+        let status = tools.status(&file, &dir).await?;
+        let local = analyze(bench, server, &["--file", path], keys).await?;
+        let (stored, growth) =
+            growing(server, analyze(bench, server, &[id, "--snapshot", SNAPSHOT, &top], keys)).await?;
+        bench.say(&format!(
+            "analyze, {} MB, turn {round} of {rounds}: file {local:.2} s, stored {stored:.2} s, status {status:.2} s",
+            bytes / 1_000_000
+        ));
+        samples.growth_mib.push(growth.all);
+        if round > 0 {
+            samples.file.push(local);
+            samples.stored.push(stored);
+            samples.status.push(status);
+        }
+    }
+    instance.delete(server).await?;
+    fs::remove_dir_all(dir)?;
+    Ok(samples)
+}
+
+/// Runs `cetcd analyze`, checks that it found the keys, and returns its duration in seconds.
+async fn analyze(bench: &Bench, server: &Server, arguments: &[&str], keys: u64) -> Result<f64> {
+    let mut command = Command::new(&bench.cetcd);
+    // Without the caller's environment, which could name another service.
+    command.env_clear().env("HOME", server.data()).env("CETCD_DATA_DIR", server.data()).kill_on_drop(true);
+    let began = Instant::now();
+    let output = command.args(["analyze", "--output=json"]).args(arguments).output().await?;
+    let seconds = began.elapsed().as_secs_f64();
+    ensure!(output.status.success(), "the analysis failed: {}", String::from_utf8_lossy(&output.stderr));
+    let found = serde_json::from_slice::<Value>(&output.stdout)?["Analysis"]["Usage"]["KeyCount"].as_u64();
+    ensure!(found >= Some(keys), "the analysis found {found:?} of {keys} keys");
+    Ok(seconds)
+}
