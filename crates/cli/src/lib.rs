@@ -431,7 +431,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
-        Command::Analyze(wanted) => analyze::run(global, wanted),
+        Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
         Command::Ctl(ctl) => return ctl::run(&global, &ctl),
         Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,
         Command::Renew(renew) => change::renew(&Client::open(&global)?, &renew, global.output)?,
