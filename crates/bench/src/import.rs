@@ -37,8 +37,8 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     let server = Server::start(&bench.cetcd, &home).await?;
     let version = bench.version(&server).await?;
     let megabytes = bench.import_megabytes.unwrap_or(if bench.quick { 50 } else { FULL_MEGABYTES });
-    let tenth = sample(bench, &server, &home, &version, megabytes * 100_000).await?;
-    let full = sample(bench, &server, &home, &version, megabytes * 1_000_000).await?;
+    let tenth = Box::pin(sample(bench, &server, &home, &version, megabytes * 100_000)).await?;
+    let full = Box::pin(sample(bench, &server, &home, &version, megabytes * 1_000_000)).await?;
     server.stop().await?;
 
     let mut section = Section::new("import");
@@ -92,7 +92,7 @@ async fn sample(bench: &Bench, server: &Server, home: &Path, version: &str, byte
             by_hand = Some(restore_by_hand(&tools, &snapshot, &members, &by_hand_dir).await?.0);
         }
         let (instance, growth) =
-            growing(server, Instance::import(server, &bench.cetcd, &snapshot, version, FIRST_KEY)).await?;
+            growing(server, Box::pin(Instance::import(server, &bench.cetcd, &snapshot, version, FIRST_KEY))).await?;
         let ours = instance.first_answer.as_secs_f64();
         members = instance.members(server);
         // Deleting the snapshot also cancels its restore test, which would slow down the next turn.
