@@ -75,6 +75,7 @@ macro_rules! for_each_action {
             DescribeEtcdInstances,
             DescribeEtcdInternet,
             DescribeEtcdKeys,
+            DescribeEtcdKeyspace,
             DescribeEtcdLeases,
             DescribeEtcdMemberLog,
             DescribeEtcdMembers,

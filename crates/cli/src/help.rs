@@ -21,6 +21,8 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 pub const GROUPS: [(&str, &[&str]); 8] = [
     ("Get started", &["serve", "login", "create", "attach", "credentials", "ctl", "console"]),
     ("Inspect", &["status", "list", "get", "members", "top", "alarm", "events", "logs", "tasks", "wait"]),
+    ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
+    ("Inspect", &["status", "list", "get", "members", "top", "analyze", "alarm", "events", "logs", "tasks", "wait"]),
     ("Change", &["apply", "diff", "resize", "upgrade", "modify", "settings", "cancel", "protect", "delete"]),
     (
         "Maintain and repair",

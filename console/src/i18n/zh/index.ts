@@ -12,6 +12,7 @@ import { keys } from './keys'
 import { operations } from './operations'
 import { outage } from './outage'
 import { snapshots } from './snapshots'
+import { space } from './space'
 import { users } from './users'
 import { words } from './words'
 
@@ -25,6 +26,7 @@ export const zh: Table = {
   ...external,
   ...snapshots,
   ...keys,
+  ...space,
   ...operations,
   ...api,
   ...users,
