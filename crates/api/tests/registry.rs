@@ -404,10 +404,12 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
         let secret = ["SecretKey", "SecretAccessKey", "Token", "TmpSecretKey", "WebIdentityToken"]
             .contains(&field.name)
             || password
-            || field.name == "Ticket"
-            || (place, field.name) == ("SetEtcdKey", "Content")
+            || ["Ticket", "UploadTicket"].contains(&field.name)
+            || [("SetEtcdKey", "Content"), ("ImportEtcdSnapshot", "FileStart")].contains(&(place, field.name))
             // A certificate file may have the key in it too.
             || place == "EtcdCaInput"
+            || (["AttachEtcdCluster", "ModifyEtcdAttachment"].contains(&place)
+                && ["CaCert", "Cert"].contains(&field.name))
             || private_key;
         assert_eq!(field.sensitive, secret, "{place}.{}", field.name);
     }

@@ -26,9 +26,11 @@ action! {
             /// single member or a load balancer also works.
             "Endpoints" endpoints: Vec<String> => items(1, 16), length(1, 300), example("[\"https://192.0.2.1:2379\"]");
             /// CA certificates that the members' certificates are verified against, in PEM. Required for https.
-            "CaCert" ca_cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            "CaCert" ca_cert: Option<String> => length(0, 65536), multiline(), sensitive(),
+                example("-----BEGIN CERTIFICATE-----");
             /// Client certificate, in PEM.
-            "Cert" cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            "Cert" cert: Option<String> => length(0, 65536), multiline(), sensitive(),
+                example("-----BEGIN CERTIFICATE-----");
             /// Private key of the client certificate, in PEM and not encrypted.
             "Key" key: Option<String> => length(0, 65536), multiline(), sensitive(), example("(PEM)");
             /// An etcd user with the role root.
@@ -58,9 +60,11 @@ action! {
             /// Client URLs of the cluster, at most 16. Default: the current ones.
             "Endpoints" endpoints: Option<Vec<String>> => items(0, 16), length(1, 300), example("[\"https://192.0.2.1:2379\"]");
             /// CA certificates that the members' certificates are verified against, in PEM. Required for https.
-            "CaCert" ca_cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            "CaCert" ca_cert: Option<String> => length(0, 65536), multiline(), sensitive(),
+                example("-----BEGIN CERTIFICATE-----");
             /// Client certificate, in PEM.
-            "Cert" cert: Option<String> => length(0, 65536), multiline(), example("-----BEGIN CERTIFICATE-----");
+            "Cert" cert: Option<String> => length(0, 65536), multiline(), sensitive(),
+                example("-----BEGIN CERTIFICATE-----");
             /// Private key of the client certificate, in PEM and not encrypted.
             "Key" key: Option<String> => length(0, 65536), multiline(), sensitive(), example("(PEM)");
             /// An etcd user with the role root.
