@@ -124,7 +124,7 @@ impl ExternalReconciler {
         let job = self.job.as_mut().map(Job::poll);
         let clusters = self.world.clusters();
         let cluster = clusters.targets.external(&instance.value).await?;
-        let previous = stored.external.clone().unwrap_or_default();
+        let previous = stored.of_attached(attachment).cloned().unwrap_or_default();
         self.surveyor.expire(instance.revision, self.world.now());
         let survey = self.surveyor.survey(clusters.reader.as_ref(), &cluster, attachment, &previous).await;
         let now = self.world.now();

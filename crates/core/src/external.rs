@@ -78,6 +78,12 @@ impl Status {
         self.external.as_ref().map_or(&[], |external| &external.members)
     }
 
+    /// The recorded state of the attached cluster. Returns `None` if it describes a cluster that was attached earlier,
+    /// whose members must get neither the new credentials nor requests.
+    pub fn of_attached(&self, attachment: &Attachment) -> Option<&ExternalStatus> {
+        self.external.as_ref().filter(|_| self.cluster_id == Some(attachment.cluster_id))
+    }
+
     /// Whether a hosted or an external member has this ordinal.
     pub fn has_member(&self, ordinal: u32) -> bool {
         self.member(ordinal).is_some() || self.external_members().iter().any(|member| member.ordinal == ordinal)

@@ -13,11 +13,12 @@ use crate::backups::Source;
 
 /// Chooses a follower that serves now, or else the leader.
 pub(crate) async fn source(clusters: &Clusters, instance: &Instance, status: &Status) -> Option<Source> {
-    let cluster_id = instance.spec.hosting.external()?.cluster_id;
+    let attachment = instance.spec.hosting.external()?;
+    let cluster_id = attachment.cluster_id;
     let cluster = clusters.targets.external(instance).await;
     let cluster =
         cluster.inspect_err(|error| tracing::warn!(instance = %instance.id, %error, "cannot take a snapshot"));
-    let targets = cluster.ok()?.targets(&status.external.as_ref()?.serving);
+    let targets = cluster.ok()?.targets(&status.of_attached(attachment)?.serving);
     let probes = join_all(targets.iter().map(|target| clusters.reader.probe(target))).await;
     let serving = targets.into_iter().zip(probes).filter_map(|(target, probed)| Some((target, probed.ok()?)));
     let voters = serving.filter(|(_, member)| member.cluster_id == cluster_id && !member.learner);

@@ -112,6 +112,16 @@ async fn internal_callers_cannot_change_the_desired_state_either() {
 }
 
 #[tokio::test]
+async fn requests_never_reach_a_cluster_that_was_attached_earlier() {
+    let (bench, id) = attached().await;
+    let mut instance = bench.instance(&id).await;
+    assert_eq!(bench.service.answering(&instance).await.unwrap().len(), 1);
+    let Hosting::External(attachment) = &mut instance.spec.hosting else { panic!("the instance is hosted") };
+    attachment.cluster_id = 2;
+    assert!(bench.service.answering(&instance).await.unwrap().is_empty());
+}
+
+#[tokio::test]
 async fn requested_operations_get_a_task() {
     for (action, parameters, kind) in [
         ("DefragmentEtcdMembers", json!({ "Member": "0" }), "defragment_members"),

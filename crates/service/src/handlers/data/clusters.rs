@@ -10,13 +10,12 @@ impl Service {
     /// Returns the targets of the members that may respond, the healthy ones first.
     pub(crate) async fn answering(&self, instance: &Instance) -> Result<Vec<Target>, Error> {
         self.require_members_awake(instance)?;
-        if !instance.spec.hosting.is_hosted() {
+        if let Some(attachment) = instance.spec.hosting.external() {
             let cluster = self.clusters.targets.external(instance).await;
             let cluster = cluster.map_err(|reason| unresponsive(&instance.id, &reason))?;
             let status = self.view.status(&instance.id);
-            return Ok(
-                cluster.targets(status.iter().flat_map(|status| &status.external).flat_map(|known| &known.serving))
-            );
+            let known = status.as_ref().and_then(|status| status.of_attached(attachment));
+            return Ok(cluster.targets(known.into_iter().flat_map(|known| &known.serving)));
         }
         let mut members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
         members.retain(|member| matches!(member.phase, MemberPhase::Running | MemberPhase::Unhealthy));
