@@ -22,6 +22,12 @@ pub fn redacted(fields: &[FieldInfo], value: &impl Serialize) -> Value {
                         *value = Value::from("[redacted]");
                     } else if let Some(info) = field.nested {
                         walk(info.fields, value);
+                    } else if field.name == "Endpoints" {
+                        // A URL with a user and a password is refused, but the refused request is recorded too.
+                        let urls = value.as_array_mut().into_iter().flatten();
+                        for url in urls.filter(|url| url.as_str().is_some_and(|url| url.contains('@'))) {
+                            *url = Value::from("[redacted]");
+                        }
                     }
                     true
                 });

@@ -391,6 +391,13 @@ fn secrets_are_in_no_debug_text_and_no_audit_record() {
 }
 
 #[test]
+fn endpoint_with_a_password_is_redacted() {
+    let request = json!({"Endpoints": ["http://root:hunter2@etcd-0:2379", "http://etcd-1:2379"]});
+    let record = cetcd_api::redacted(cetcd_api::actions::AttachEtcdCluster::INFO.request, &request);
+    assert_eq!(record, json!({"Endpoints": ["[redacted]", "http://etcd-1:2379"]}));
+}
+
+#[test]
 fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
     let all: Vec<_> = Product::ALL.iter().flat_map(|product| structures(*product)).collect();
     let of_structures = all.iter().flat_map(|info| info.fields.iter().map(move |field| (info.name, field)));
