@@ -1,4 +1,5 @@
-//! The stored form of a snapshot's origin. An earlier release reads the final backup of a hibernation as a manual snapshot.
+//! The stored form of a snapshot's origin. An earlier release reads the final backup of a hibernation, and an imported
+//! snapshot, as a manual snapshot.
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +12,8 @@ pub(super) enum StoredOrigin {
     Manual {
         #[serde(default, skip_serializing_if = "std::ops::Not::not")]
         before_hibernation: bool,
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        imported: bool,
     },
     Policy {
         policy: String,
@@ -21,15 +24,14 @@ pub(super) enum StoredOrigin {
     BeforeRestore {
         restore: String,
     },
-    Import,
 }
 
 impl From<Origin> for StoredOrigin {
     fn from(origin: Origin) -> Self {
         match origin {
-            Origin::Manual => Self::Manual { before_hibernation: false },
-            Origin::BeforeHibernation => Self::Manual { before_hibernation: true },
-            Origin::Import => Self::Import,
+            Origin::Manual => Self::Manual { before_hibernation: false, imported: false },
+            Origin::BeforeHibernation => Self::Manual { before_hibernation: true, imported: false },
+            Origin::Import => Self::Manual { before_hibernation: false, imported: true },
             Origin::Policy { policy } => Self::Policy { policy },
             Origin::BeforeUpgrade { version } => Self::BeforeUpgrade { version },
             Origin::BeforeRestore { restore } => Self::BeforeRestore { restore },
@@ -40,12 +42,33 @@ impl From<Origin> for StoredOrigin {
 impl From<StoredOrigin> for Origin {
     fn from(stored: StoredOrigin) -> Self {
         match stored {
-            StoredOrigin::Manual { before_hibernation: false } => Self::Manual,
-            StoredOrigin::Manual { before_hibernation: true } => Self::BeforeHibernation,
-            StoredOrigin::Import => Self::Import,
+            StoredOrigin::Manual { before_hibernation: true, .. } => Self::BeforeHibernation,
+            StoredOrigin::Manual { imported: true, .. } => Self::Import,
+            StoredOrigin::Manual { .. } => Self::Manual,
             StoredOrigin::Policy { policy } => Self::Policy { policy },
             StoredOrigin::BeforeUpgrade { version } => Self::BeforeUpgrade { version },
             StoredOrigin::BeforeRestore { restore } => Self::BeforeRestore { restore },
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn new_origins_are_stored_as_manual() {
+        for (origin, stored) in [
+            (Origin::Manual, json!({"kind": "manual"})),
+            (Origin::BeforeHibernation, json!({"kind": "manual", "before_hibernation": true})),
+            (Origin::Import, json!({"kind": "manual", "imported": true})),
+        ] {
+            assert_eq!(serde_json::to_value(&origin).unwrap(), stored);
+            assert_eq!(serde_json::from_value::<Origin>(stored).unwrap(), origin);
         }
     }
 }
