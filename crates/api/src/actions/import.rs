@@ -19,6 +19,7 @@ action! {
         ],
         request: ImportEtcdSnapshotRequest {
             /// The instance to create. By default it runs the newest patch of the minor version that wrote the file.
+            /// ClientCa is not accepted: supply the CA with RotateEtcdCredentials after the import.
             "NewInstance" new_instance: EtcdRestoreTarget;
             /// Size of the file in bytes, so that an oversized or truncated file is refused before its upload.
             "FileSize" file_size: Option<u64> => example("20512");
