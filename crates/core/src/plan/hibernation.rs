@@ -3,13 +3,11 @@
 use super::{Action, Fact, Inputs, Plan, Process, Reason, Step, certificates};
 use crate::{backup::Snapshot, hibernation::Stage};
 
-/// Takes the final backup, then commits to stopping. Every member serves when this is asked.
+/// Takes the final backup, then commits to stopping. Every member serves when this is asked, and no claim or namespace is
+/// being deleted.
 pub(super) fn prepare(inputs: &Inputs<'_>) -> Option<Plan> {
     let Inputs { instance, status, observed, .. } = *inputs;
     let request = instance.spec.cluster.hibernate?;
-    if let Some(&ordinal) = observed.objects.deleted_claims.first() {
-        return Some(Plan::wait(None, Fact::ClaimBlocksHibernation { ordinal }));
-    }
     if !request.skip_backup {
         if status.final_backup != Some(Snapshot::name_before_change(instance, status)) {
             return Some(Action::TakeFinalBackup.because(Fact::HibernationNeedsBackup));
@@ -26,19 +24,21 @@ pub(super) fn hold(inputs: &Inputs<'_>) -> Option<Plan> {
     let Inputs { instance, status, observed, .. } = *inputs;
     let stage = status.hibernation_stage()?;
     let is_requested = instance.spec.cluster.hibernate.is_some();
-    // Only its pod keeps a terminating claim. The member has to run, so that its data can be moved.
-    let at_risk = observed.objects.deleted_claims.first().filter(|_| stage != Stage::Asleep);
+    // Data can be backed up and moved only while members run. A deleted namespace admits no new pods, so a wake is futile.
+    let seen = &observed.objects;
+    let at_risk = seen.is_emergency() && (stage != Stage::Asleep || seen.deleted_namespace.is_none());
     if !status.is_dormant() {
         // A cancelled wake. No client could write while the endpoint was closed, so the final backup is still current.
-        let goes_back =
-            is_requested && at_risk.is_none() && !observed.endpoint.routed && status.quorum.recovery().is_none();
+        let goes_back = is_requested && !at_risk && !observed.endpoint.routed && status.quorum.recovery().is_none();
         return goes_back.then(|| enter(Stage::Stopping, Fact::HibernationRequested));
     }
     if !is_requested {
         return Some(enter(Stage::Waking, Fact::WakeRequested));
     }
-    if let Some(&ordinal) = at_risk {
-        return Some(enter(Stage::Waking, Fact::ClaimBlocksHibernation { ordinal }));
+    if at_risk {
+        let claim = seen.deleted_claims.first().map(|&ordinal| Reason::from(Fact::ClaimBlocksHibernation { ordinal }));
+        let because = claim.unwrap_or_else(|| seen.emergency());
+        return Some(Action::RecordHibernation { stage: Stage::Waking }.because(because));
     }
     if observed.endpoint.routed && stage == Stage::Asleep {
         // The store was recovered from a copy that predates a wake, so clients may have written since.

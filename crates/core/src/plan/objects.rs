@@ -13,7 +13,9 @@ pub(super) fn protect(inputs: &Inputs<'_>) -> Option<Plan> {
         .emergency
         .as_ref()
         .is_some_and(|backup| backup.for_namespace || seen.deleted_namespace.is_none());
-    if seen.is_emergency() && !is_covered && !inputs.serving().is_empty() {
+    // The backup controller drops pending snapshots until a wake has finished.
+    let can_back_up = inputs.status.hibernation.is_none() && !inputs.serving().is_empty();
+    if seen.is_emergency() && !is_covered && can_back_up {
         return Some(Action::RequestEmergencyBackup.because(seen.emergency()));
     }
     inputs.pause().and_then(|_| nodes::apply_objects(inputs))

@@ -11,6 +11,7 @@ use crate::{
     certificates::{Holder, Leaf, Validity},
     condition::{Condition, ConditionKind},
     hibernation::{self, Hibernate, Hibernation, Stage},
+    objects::{Emergency, ObservedObjects},
     observed::{Health, Observed, ObservedEndpoint, Process},
     plan::Step,
     policies::Policies,
@@ -74,15 +75,32 @@ fn members_stop_only_after_the_final_backup_unless_it_is_skipped() {
 }
 
 #[test]
-fn terminating_claim_keeps_members_running() {
-    let mut world = requested(true);
+fn deleted_claim_or_namespace_keeps_members_running() {
+    let claim = ObservedObjects { deleted_claims: vec![1], ..ObservedObjects::default() };
+    let namespace = ObservedObjects { deleted_namespace: Some("etcd".to_owned()), ..ObservedObjects::default() };
+    let retire = Step::Act(Action::RetireMember { ordinal: 1 });
+    for (objects, next) in [(claim, retire), (namespace, Step::Wait { until: None })] {
+        let mut world = requested(true);
+        world.2.objects = objects;
+        set_stage(&mut world, Stage::Stopping);
+        assert_eq!(decided(&world), enter(Stage::Waking));
+        set_stage(&mut world, Stage::Waking);
+        let endpoint = std::mem::take(&mut world.2.endpoint);
+        assert!(matches!(decided(&world), Step::Act(Action::ServeEndpoint { .. })));
+        (world.1.hibernation, world.2.endpoint) = (None, endpoint);
+        assert_eq!(decided(&world), Step::Act(Action::RequestEmergencyBackup));
+        world.1.objects.emergency = Some(Emergency { snapshot: "emergency".to_owned(), for_namespace: true });
+        assert_eq!(decided(&world), next);
+    }
+}
+
+#[test]
+fn sleeping_instance_wakes_for_a_claim_that_a_pod_still_keeps() {
+    let mut world = asleep();
     world.2.objects.deleted_claims = vec![1];
-    assert!(why_waits(&world.0, &world.1, &world.2, at(NOW)).contains("claim of member 1 is being deleted"));
-    set_stage(&mut world, Stage::Stopping);
     assert_eq!(decided(&world), enter(Stage::Waking));
-    set_stage(&mut world, Stage::Waking);
-    world.2.endpoint = ObservedEndpoint::default();
-    assert!(matches!(decided(&world), Step::Act(Action::ServeEndpoint { .. })));
+    world.2.objects.deleted_namespace = Some("etcd".to_owned());
+    assert_eq!(decided(&world), Step::Converged);
 }
 
 #[test]
