@@ -186,7 +186,7 @@ impl Manifests<'_> {
             all.extend(self.of_proxies(layout, heard, now));
         }
         all.extend(self.of_pod_settings(layout, heard, now));
-        if status.is_asleep() { self.while_asleep(all) } else { all }
+        if status.is_asleep() { self.while_asleep(layout, all) } else { all }
     }
 
     /// The labels by which the endpoint selects pods. Those that begin to serve come first.

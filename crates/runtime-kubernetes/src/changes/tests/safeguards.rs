@@ -1,6 +1,10 @@
 //! Objects that someone else deleted or recreated.
 
-use cetcd_core::{objects::RefusedSize, operation::Pause};
+use cetcd_core::{
+    hibernation::{Hibernation, Stage},
+    objects::RefusedSize,
+    operation::Pause,
+};
 use k8s_openapi::api::core::v1::Namespace;
 
 use super::*;
@@ -33,6 +37,25 @@ fn the_pod_of_a_deleted_claim_is_kept_and_cannot_be_evicted() {
         assert_eq!(budget["spec"]["minAvailable"], 100);
         assert_eq!(budget["spec"]["unhealthyPodEvictionPolicy"], "IfHealthyBudget");
     }
+}
+
+#[test]
+fn hibernation_keeps_the_budget_that_protects_a_deleted_claim() {
+    let mut world = with_deleted_claim();
+    let budget = world.changes().remove(0).object;
+    world.present.insert(budget);
+    world.status.hibernation = Some(Hibernation { stage: Stage::Asleep, since: world.now });
+    assert_eq!(world.said(), ["delete Pod 1", "delete Pod 2"]);
+}
+
+#[test]
+fn hibernation_removes_the_trial_pod() {
+    let mut world = World::formed();
+    world.pod_settings = selecting("new");
+    let trial = world.changes().remove(1).object;
+    world.present.insert(trial);
+    world.status.hibernation = Some(Hibernation { stage: Stage::Asleep, since: world.now });
+    assert!(world.said().iter().any(|change| change == "delete Pod trial"), "{:?}", world.said());
 }
 
 #[test]
