@@ -445,6 +445,7 @@ fn service(
         regions: settings.regions.clone(),
         versions: Arc::clone(&base.versions) as _,
         images: settings.kubernetes.images.keys().rev().cloned().collect(),
+        cluster_domain: settings.kubernetes.cluster_domain.clone(),
         clusters,
         writer: Arc::clone(&base.admin) as _,
         logs,

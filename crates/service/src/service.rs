@@ -56,6 +56,8 @@ pub struct Service {
     pub versions: Arc<dyn Installer>,
     /// The versions on offer on Kubernetes.
     pub images: Vec<EtcdVersion>,
+    /// The DNS domain of the Kubernetes cluster.
+    pub cluster_domain: String,
     /// Reads from clusters.
     pub clusters: Clusters,
     /// Changes the keys, leases, users and roles of clusters. Every other change is the controller's.

@@ -135,6 +135,7 @@ impl Bench {
         let accounts = Accounts::open(Arc::clone(&store) as Arc<dyn Store>, sealer.clone(), CancellationToken::new());
         let service = Service {
             images: Vec::new(),
+            cluster_domain: cetcd_core::network::DEFAULT_CLUSTER_DOMAIN.to_owned(),
             accounts: accounts.await.unwrap(),
             store: RequestStore::new(Arc::clone(&store) as Arc<dyn Store>),
             view: Arc::clone(&view),

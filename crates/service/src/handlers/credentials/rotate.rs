@@ -86,7 +86,7 @@ impl Service {
         }
         let write = if let Some(next) = next {
             let issued = self.certificates(&instance.id).await?;
-            next.require_fit(instance, issued.as_ref().map(|issued| &issued.value))?;
+            next.require_fit(instance, issued.as_ref().map(|issued| &issued.value), &self.cluster_domain)?;
             user_ca::put(&self.sealer, &instance.id, &next.supplied)
         } else {
             Op::delete(user_ca::key(&instance.id))

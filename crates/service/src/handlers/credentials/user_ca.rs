@@ -29,7 +29,12 @@ pub(crate) struct RequestedCa {
 
 impl RequestedCa {
     /// Refuses a CA that cannot issue working certificates for `instance`. `issued` has the exact names of its members.
-    pub fn require_fit(&self, instance: &Instance, issued: Option<&InstanceCertificates>) -> Result<(), Error> {
+    pub fn require_fit(
+        &self,
+        instance: &Instance,
+        issued: Option<&InstanceCertificates>,
+        cluster_domain: &str,
+    ) -> Result<(), Error> {
         let (id, cluster, parameter) = (&instance.id, &instance.spec.cluster, self.parameter);
         if !cluster.security.https {
             return Err(Error::new(
@@ -48,7 +53,9 @@ impl RequestedCa {
         }
         // The controller checks the names again whenever it issues. Addresses are assigned only after creation.
         let mut dns = vec!["localhost".to_owned(), format!("{id}.{}.cetcd.local", instance.region)];
-        dns.extend(instance.spec.hosting.kubernetes().map(|on| format!("{id}.{}.svc", on.namespace)));
+        if let Some(on) = instance.spec.hosting.kubernetes() {
+            dns.extend(on.service_names(id.as_str(), cluster_domain));
+        }
         dns.extend(cluster.custom_domains.iter().cloned());
         let mut ips = vec![IpAddr::from(Ipv4Addr::LOCALHOST)];
         ips.extend(&cluster.custom_ips);

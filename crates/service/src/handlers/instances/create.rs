@@ -209,7 +209,7 @@ impl Service {
             txn = txn.then(records::put_secret(&self.sealer, &key, password.as_bytes()));
         }
         if let Some(ca) = &wanted.client_ca {
-            ca.require_fit(&instance, None)?;
+            ca.require_fit(&instance, None, &self.cluster_domain)?;
             txn = txn.then(user_ca::put(&self.sealer, &id, &ca.supplied));
         }
         Ok(self.commit(extra.join(txn)).await?.then_some(id))
