@@ -50,8 +50,8 @@ clusterDomain: cluster.local
 createNamespaces: true
 # How long a member may be unreachable before it is replaced.
 replaceAfter: 5m
-# Let cetcd list and watch nodes, its only cluster-wide permission. It can then transfer leadership when a node is cordoned.
-# Otherwise, leadership moves only when the pod is evicted.
+# Let cetcd list and watch nodes. It can then transfer leadership when a node is cordoned. Otherwise, leadership moves only
+# when the pod is evicted. The same ClusterRole, its only one, lets it see that a network's namespace is gone.
 readNodes: true
 # Manage instances from EtcdInstance resources.
 customResources: true
