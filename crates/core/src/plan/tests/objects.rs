@@ -6,7 +6,7 @@ use crate::{
     action::Action,
     condition::ConditionKind,
     objects::{self, Emergency, Expansion, NewAddress, ObjectsStatus},
-    observed::{Drift, Health, Observed, Process, SurvivorState},
+    observed::{Drift, Health, Observed, PodDrift, Process, SurvivorState},
     operation::Pause,
     plan::Step,
     presence::{Doubt, Presence},
@@ -67,7 +67,7 @@ fn a_paused_instance_is_protected_but_not_moved() {
     world.0.spec.meta.pause = Some(Pause { since: at(NOW), note: String::new() });
     assert_eq!(decided(&world), WAITS);
     assert!(reason_of(&world, ConditionKind::ClaimsKept).contains("`cetcd resume etcd-abcd1234`"));
-    world.2.drift = Some(Drift { objects: "a budget".to_owned(), is_due: true });
+    world.2.drift = Some(Drift { objects: "a budget".to_owned(), is_due: true, pods: PodDrift::default() });
     assert_eq!(decided(&world), Step::Act(Action::ApplyObjects));
     world.1.objects.emergency = None;
     assert_eq!(decided(&world), Step::Act(Action::RequestEmergencyBackup));
