@@ -169,7 +169,7 @@ impl World {
         for ordinal in 0..3 {
             let name = name(&world.instance.id, ordinal);
             world.edit(Kind::PersistentVolumeClaim, &name, |claim| {
-                claim["metadata"]["labels"][DATA] = json!(MEMBER_DATA)
+                claim["metadata"]["labels"][DATA] = json!(MEMBER_DATA);
             });
         }
         world

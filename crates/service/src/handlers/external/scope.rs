@@ -27,6 +27,7 @@ const HARMLESS: &[&str] = &[
     "DescribeEtcdHealth",
     "DescribeEtcdInternet",
     "DescribeEtcdKeys",
+    "DescribeEtcdKeyspace",
     "DescribeEtcdLeases",
     "DescribeEtcdMembers",
     "DescribeEtcdMetrics",
