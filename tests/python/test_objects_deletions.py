@@ -19,7 +19,7 @@ def instance(kube, kube_server):
     instance = api.call("CreateEtcdInstance", creation(VERSION, 1))["InstanceId"]
     until("its pod exists", lambda: kube.of(instance, "pods", "cetcd/role=member"), 60)
     yield instance
-    api.call("DeleteEtcdInstance", {"InstanceId": instance})
+    api.extension("DeleteEtcdInstance", {"InstanceId": instance})
     wait_until_gone(api, instance)
     until("deleting the instance removes every object", lambda: not kube.of(instance))
 

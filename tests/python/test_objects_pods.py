@@ -42,7 +42,7 @@ def created(kube, server, **parameters):
     try:
         yield instance
     finally:
-        Sdk(server).call("DeleteEtcdInstance", {"InstanceId": instance})
+        Sdk(server).extension("DeleteEtcdInstance", {"InstanceId": instance})
         wait_until_gone(Sdk(server), instance)
         until("its pods are gone", lambda: not kube.of(instance, "pods"), 60)
 

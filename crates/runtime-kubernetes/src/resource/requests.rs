@@ -9,6 +9,7 @@ use cetcd_api::Format;
 use cetcd_core::{
     EtcdVersion, Instance,
     backup::{DEFAULT_POLICY, Policy},
+    instance::BackupSettings,
     network::Vpc,
     owner::Field,
     pods::PodSettings,
@@ -108,7 +109,7 @@ pub fn creation(
     let Some(Source { instance_id, snapshot }) = source else {
         parameters["AdvancedSettings"] = json!({
             "AutoCompactionSettings": spec.compaction.as_ref().map(compaction),
-            "BackupSettings": backup_settings(&spec.backup),
+            "BackupSettings": backup_settings(&spec.backup, &BackupSettings::default()),
             "CustomDomains": domains,
         });
         return Ok(Request { action: "CreateEtcdInstance", parameters, timing: Timing::Any });
@@ -195,7 +196,9 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
         configuration.insert("InstanceConfig".to_owned(), config);
     }
     let compacts = has.auto_compaction.as_ref().map(|has| (has.mode.as_str(), has.retention.as_str()));
-    if let Some(wanted) = spec.compaction.as_ref().filter(|wanted| mode_and_retention(wanted) != compacts) {
+    if let Some(wanted) =
+        spec.compaction.as_ref().filter(|wanted| Some((&*wanted.mode, &*wanted.retention)) != compacts)
+    {
         configuration.insert("AutoCompactionSettings".to_owned(), compaction(wanted));
     }
     // Each of these requests restarts the members, so it carries as many settings as it can.
@@ -219,14 +222,8 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
     all
 }
 
-/// `None` if compaction is turned off.
-fn mode_and_retention(wanted: &Compaction) -> Option<(&str, &str)> {
-    Some(wanted.mode.as_str()).filter(|mode| *mode != "none").zip(wanted.retention.as_deref())
-}
-
 fn compaction(wanted: &Compaction) -> Value {
-    let (mode, retention) = mode_and_retention(wanted).unzip();
-    json!({ "AutoCompactionMode": mode, "AutoCompactionRetention": retention })
+    json!({ "AutoCompactionMode": wanted.mode, "AutoCompactionRetention": wanted.retention })
 }
 
 /// The parameters for the values that are set and differ from the present ones.
@@ -247,13 +244,17 @@ fn tuning(spec: &InstanceSpec, has: cetcd_core::tuning::Tuning) -> Map<String, V
     ])
 }
 
-/// A null keeps the present value, or the default.
-fn backup_settings(wanted: &Schedule) -> Value {
-    json!({ "BackupInterval": wanted.interval_seconds, "MaxBackupCount": wanted.keep_last })
+/// The API requires both values, so those that the resource omits are taken from `present`.
+fn backup_settings(wanted: &Schedule, present: &BackupSettings) -> Value {
+    json!({
+        "BackupInterval": wanted.interval_seconds.unwrap_or(present.interval_seconds),
+        "MaxBackupCount": wanted.keep_last.unwrap_or(present.max_count.into()),
+    })
 }
 
 fn schedule_change(wanted: &Schedule, policy: Option<&Policy>) -> Option<(Timing, &'static str, Value)> {
-    let settings = json!({ "BackupSettings": backup_settings(wanted) });
+    let present = policy.map(|has| has.settings.clone()).unwrap_or_default();
+    let settings = json!({ "BackupSettings": backup_settings(wanted, &present) });
     let Some(has) = policy else {
         // The controller creates the policy at the end of a creation, so it is missing only once the instance is idle.
         return (*wanted != Schedule::default()).then_some((Timing::Idle, "CreateEtcdSnapshotPolicy", settings));

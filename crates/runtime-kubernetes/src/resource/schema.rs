@@ -121,9 +121,9 @@ pub struct Resources {
 
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Compaction {
-    /// `periodic`, `revision` or `none`.
+    /// `periodic` or `revision`.
     pub mode: String,
-    pub retention: Option<String>,
+    pub retention: String,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]

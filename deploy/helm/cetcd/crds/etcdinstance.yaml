@@ -78,11 +78,9 @@ spec:
                 compaction:
                   description: Automatic compaction of the key history.
                   type: object
-                  required: [mode]
-                  x-kubernetes-validations:
-                    - {rule: "(self.mode == 'none') != has(self.retention)", message: "the modes periodic and revision need a retention, and none takes no retention"}
+                  required: [mode, retention]
                   properties:
-                    mode: {type: string, enum: [periodic, revision, none]}
+                    mode: {type: string, enum: [periodic, revision]}
                     retention: {description: "A duration such as 1h, or a number of revisions in quotes.", type: string, minLength: 1, maxLength: 32}
                 tuning:
                   description: etcd's limits and timeouts. A change restarts the members one at a time.

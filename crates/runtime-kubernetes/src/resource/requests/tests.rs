@@ -126,7 +126,7 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
         assert_eq!(actions(&requests(spec, &instance, Some(&policy), None)), []);
     }
 
-    let off = json!({ "hibernate": false, "auth": { "enabled": false }, "compaction": { "mode": "none" }, "backup": { "keepLast": 9 } });
+    let off = json!({ "hibernate": false, "auth": { "enabled": false }, "compaction": { "mode": "revision", "retention": "9" }, "backup": { "keepLast": 9 } });
     let expected = [
         ("WakeEtcdInstance", Timing::Any),
         ("ModifyEtcdSnapshotPolicy", Timing::Any),
@@ -138,8 +138,7 @@ fn nothing_is_requested_once_every_field_matches_or_is_absent() {
 
 #[test]
 fn values_equal_to_the_defaults_restart_nothing() {
-    let spec =
-        json!({ "tuning": { "maxTxnOps": 128 }, "compaction": { "mode": "none" }, "auth": { "enabled": false } });
+    let spec = json!({ "tuning": { "maxTxnOps": 128 }, "auth": { "enabled": false } });
     assert_eq!(actions(&requests(spec, &instance(), None, None)), []);
 }
 
