@@ -66,7 +66,7 @@ def test_members_trust_only_the_signing_ca_and_serve_its_chain(own_server, versi
     before = tasks_of(api, instance)
     rotate(api, instance, ClientCa=team.parameter())
     assert len(tasks_of(api, instance)) == len(before), "the same CA in other files changes nothing"
-    assert "--generated-ca" in refused("OperationDenied", lambda: rotate(api, instance)).message
+    assert "--generated-ca" in str(refused("OperationDenied", lambda: rotate(api, instance)))
 
     cetcd(server, "snapshot", "create", instance, "first")
     other = Certificate(tmp_path / "other", root, ED25519)
@@ -166,6 +166,6 @@ def test_unusable_cas_are_refused_with_the_cause(server, version, root, tmp_path
         (team.parameter(), plain, "needs `Https`"),
     ):
         request = creation(version, 1, ClientCa=ca, **others)
-        message = refused("InvalidParameterValue", lambda request=request: api.extension("CreateEtcdInstance", request)).message
+        message = str(refused("InvalidParameterValue", lambda request=request: api.extension("CreateEtcdInstance", request)))
         assert cause in message and "PRIVATE KEY" not in message, message
     assert "tls.crt" in cetcd(server, "create", "own-ca", "--client-ca", str(tmp_path), code=1)

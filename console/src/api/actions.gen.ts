@@ -17,7 +17,9 @@ import type {
   EtcdBackup,
   EtcdBackupPolicy,
   EtcdBackupSettings,
-  EtcdCa, EtcdCaInput, EtcdCertificate,
+  EtcdCa,
+  EtcdCaInput,
+  EtcdCertificate,
   EtcdCondition,
   EtcdCredential,
   EtcdDeletedInstance,
@@ -121,6 +123,23 @@ export interface AssumeRoleWithWebIdentityResponse {
   RequestId: string
 }
 
+export interface AttachEtcdClusterRequest {
+  Name: string
+  Description?: string | null
+  Endpoints: string[]
+  CaCert?: string | null
+  Cert?: string | null
+  Key?: string | null
+  User?: string | null
+  Password?: string | null
+  DryRun?: boolean | null
+}
+
+export interface AttachEtcdClusterResponse {
+  InstanceId: string
+  RequestId: string
+}
+
 export interface AttachGroupPolicyRequest {
   PolicyId: number
   AttachGroupId: number
@@ -197,6 +216,8 @@ export interface CreateEtcdInstanceRequest {
   DeletionProtection?: boolean | null
   AllowedNetworks?: string[] | null
   ClientCa?: EtcdCaInput | null
+  PodSettings?: string | null
+  StorageClass?: string | null
   DryRun?: boolean | null
 }
 
@@ -520,6 +541,8 @@ export interface DescribeEtcdConfigurationResponse {
   ServiceSubnetId: string
   MaintenanceWindow: string
   AutoUpgrade: string
+  PodSettings?: string | null
+  StorageClass?: string | null
   RequestId: string
 }
 
@@ -915,6 +938,16 @@ export interface DisableEtcdInternetResponse {
   RequestId: string
 }
 
+export interface DisarmEtcdAlarmRequest {
+  InstanceId: string
+  Alarm: string
+  DryRun?: boolean | null
+}
+
+export interface DisarmEtcdAlarmResponse {
+  RequestId: string
+}
+
 export interface EnableEtcdInstanceDeletionProtectionRequest {
   InstanceId: string
   DryRun?: boolean | null
@@ -1020,17 +1053,13 @@ export interface GetUserResponse {
   RequestId: string
 }
 
-export interface IssueEtcdCertificateRequest {
+export interface HibernateEtcdInstanceRequest {
   InstanceId: string
-  CommonName?: string | null
-  Days: number
+  SkipBackup?: boolean | null
   DryRun?: boolean | null
 }
 
-export interface IssueEtcdCertificateResponse {
-  Credential: EtcdCredential
-  SerialNumber: string
-  ExpiresAt: string
+export interface HibernateEtcdInstanceResponse {
   RequestId: string
 }
 
@@ -1046,6 +1075,20 @@ export interface ImportEtcdSnapshotResponse {
   UploadTicket?: string | null
   InstanceId?: string | null
   Imported?: EtcdImport | null
+  RequestId: string
+}
+
+export interface IssueEtcdCertificateRequest {
+  InstanceId: string
+  CommonName?: string | null
+  Days: number
+  DryRun?: boolean | null
+}
+
+export interface IssueEtcdCertificateResponse {
+  Credential: EtcdCredential
+  SerialNumber: string
+  ExpiresAt: string
   RequestId: string
 }
 
@@ -1175,6 +1218,22 @@ export interface ListUsersResponse {
   RequestId: string
 }
 
+export interface ModifyEtcdAttachmentRequest {
+  InstanceId: string
+  Endpoints?: string[] | null
+  CaCert?: string | null
+  Cert?: string | null
+  Key?: string | null
+  User?: string | null
+  Password?: string | null
+  AcceptNewCluster?: boolean | null
+  DryRun?: boolean | null
+}
+
+export interface ModifyEtcdAttachmentResponse {
+  RequestId: string
+}
+
 export interface ModifyEtcdAttributeRequest {
   InstanceId: string
   Name?: string | null
@@ -1217,6 +1276,7 @@ export interface ModifyEtcdSettingsRequest {
   LeaseCheckpoints?: boolean | null
   MaintenanceWindow?: string | null
   AutoUpgrade?: string | null
+  PodSettings?: string | null
   DryRun?: boolean | null
 }
 
@@ -1527,11 +1587,21 @@ export interface VerifyEtcdSnapshotResponse {
   RequestId: string
 }
 
+export interface WakeEtcdInstanceRequest {
+  InstanceId: string
+  DryRun?: boolean | null
+}
+
+export interface WakeEtcdInstanceResponse {
+  RequestId: string
+}
+
 export interface Actions {
   AddUser: { request: AddUserRequest; response: AddUserResponse }
   AddUserToGroup: { request: AddUserToGroupRequest; response: AddUserToGroupResponse }
   AssumeRole: { request: AssumeRoleRequest; response: AssumeRoleResponse }
   AssumeRoleWithWebIdentity: { request: AssumeRoleWithWebIdentityRequest; response: AssumeRoleWithWebIdentityResponse }
+  AttachEtcdCluster: { request: AttachEtcdClusterRequest; response: AttachEtcdClusterResponse }
   AttachGroupPolicy: { request: AttachGroupPolicyRequest; response: AttachGroupPolicyResponse }
   AttachRolePolicy: { request: AttachRolePolicyRequest; response: AttachRolePolicyResponse }
   AttachUserPolicy: { request: AttachUserPolicyRequest; response: AttachUserPolicyResponse }
@@ -1601,6 +1671,7 @@ export interface Actions {
   DisableEtcdAuth: { request: DisableEtcdAuthRequest; response: DisableEtcdAuthResponse }
   DisableEtcdInstanceDeletionProtection: { request: DisableEtcdInstanceDeletionProtectionRequest; response: DisableEtcdInstanceDeletionProtectionResponse }
   DisableEtcdInternet: { request: DisableEtcdInternetRequest; response: DisableEtcdInternetResponse }
+  DisarmEtcdAlarm: { request: DisarmEtcdAlarmRequest; response: DisarmEtcdAlarmResponse }
   EnableEtcdInstanceDeletionProtection: { request: EnableEtcdInstanceDeletionProtectionRequest; response: EnableEtcdInstanceDeletionProtectionResponse }
   EnableEtcdInternet: { request: EnableEtcdInternetRequest; response: EnableEtcdInternetResponse }
   GetCallerIdentity: { request: GetCallerIdentityRequest; response: GetCallerIdentityResponse }
@@ -1610,8 +1681,9 @@ export interface Actions {
   GetRole: { request: GetRoleRequest; response: GetRoleResponse }
   GetSecurityLastUsed: { request: GetSecurityLastUsedRequest; response: GetSecurityLastUsedResponse }
   GetUser: { request: GetUserRequest; response: GetUserResponse }
-  IssueEtcdCertificate: { request: IssueEtcdCertificateRequest; response: IssueEtcdCertificateResponse }
+  HibernateEtcdInstance: { request: HibernateEtcdInstanceRequest; response: HibernateEtcdInstanceResponse }
   ImportEtcdSnapshot: { request: ImportEtcdSnapshotRequest; response: ImportEtcdSnapshotResponse }
+  IssueEtcdCertificate: { request: IssueEtcdCertificateRequest; response: IssueEtcdCertificateResponse }
   ListAccessKeys: { request: ListAccessKeysRequest; response: ListAccessKeysResponse }
   ListAttachedGroupPolicies: { request: ListAttachedGroupPoliciesRequest; response: ListAttachedGroupPoliciesResponse }
   ListAttachedRolePolicies: { request: ListAttachedRolePoliciesRequest; response: ListAttachedRolePoliciesResponse }
@@ -1623,6 +1695,7 @@ export interface Actions {
   ListPolicyProblems: { request: ListPolicyProblemsRequest; response: ListPolicyProblemsResponse }
   ListUsers: { request: ListUsersRequest; response: ListUsersResponse }
   ListUsersForGroup: { request: ListUsersForGroupRequest; response: ListUsersForGroupResponse }
+  ModifyEtcdAttachment: { request: ModifyEtcdAttachmentRequest; response: ModifyEtcdAttachmentResponse }
   ModifyEtcdAttribute: { request: ModifyEtcdAttributeRequest; response: ModifyEtcdAttributeResponse }
   ModifyEtcdConfiguration: { request: ModifyEtcdConfigurationRequest; response: ModifyEtcdConfigurationResponse }
   ModifyEtcdSettings: { request: ModifyEtcdSettingsRequest; response: ModifyEtcdSettingsResponse }
@@ -1653,4 +1726,5 @@ export interface Actions {
   UpdateUser: { request: UpdateUserRequest; response: UpdateUserResponse }
   UpgradeEtcdInstance: { request: UpgradeEtcdInstanceRequest; response: UpgradeEtcdInstanceResponse }
   VerifyEtcdSnapshot: { request: VerifyEtcdSnapshotRequest; response: VerifyEtcdSnapshotResponse }
+  WakeEtcdInstance: { request: WakeEtcdInstanceRequest; response: WakeEtcdInstanceResponse }
 }

@@ -269,35 +269,6 @@ export interface EtcdKeyspace {
   Tables: EtcdSpaceTable[]
 }
 
-export interface EtcdSpace {
-  KeyCount: number
-  Bytes: number
-  OldRevisions: number
-  OldBytes: number
-  LeasedCount: number
-}
-
-export interface EtcdSpaceGrowth {
-  KeyCount: number
-  Bytes: number
-}
-
-export interface EtcdSpaceTable {
-  Kind: string
-  Rows: EtcdSpaceRow[]
-  Rest: EtcdSpace
-  MaxErrorBytes: number
-}
-
-export interface EtcdSpaceRow {
-  Name: string
-  Namespace?: string | null
-  Prefix?: string | null
-  GrantedSeconds?: number | null
-  Usage: EtcdSpace
-  Growth?: EtcdSpaceGrowth | null
-}
-
 export interface EtcdLease {
   Lease: string
   GrantedSeconds: number
@@ -387,6 +358,9 @@ export interface EtcdRestoreTarget {
   HeartbeatInterval?: number | null
   ElectionTimeout?: number | null
   LeaseCheckpoints?: boolean | null
+  StorageClass?: string | null
+  PodSettings?: string | null
+  ClientCa?: EtcdCaInput | null
 }
 
 export interface EtcdRestoreTransfer {
@@ -430,6 +404,35 @@ export interface EtcdSnapshot {
 export interface EtcdSnapshotPolicy {
   Name: string
   BackupSettings: EtcdBackupSettings
+}
+
+export interface EtcdSpace {
+  KeyCount: number
+  Bytes: number
+  OldRevisions: number
+  OldBytes: number
+  LeasedCount: number
+}
+
+export interface EtcdSpaceGrowth {
+  KeyCount: number
+  Bytes: number
+}
+
+export interface EtcdSpaceRow {
+  Name: string
+  Namespace?: string | null
+  Prefix?: string | null
+  GrantedSeconds?: number | null
+  Usage: EtcdSpace
+  Growth?: EtcdSpaceGrowth | null
+}
+
+export interface EtcdSpaceTable {
+  Kind: string
+  Rows: EtcdSpaceRow[]
+  Rest: EtcdSpace
+  MaxErrorBytes: number
 }
 
 export interface EtcdSubnet {
