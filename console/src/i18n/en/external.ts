@@ -4,18 +4,23 @@ export const external = {
   'external.alarm': 'Alarm',
   'external.asUser': 'User {user}',
   'external.attach': 'Attach existing cluster',
-  'external.attachHint': 'cetcd monitors and backs up a cluster that runs elsewhere. It does not repair the cluster, and changes it only when you ask.',
+  'external.attachHint':
+    'cetcd monitors and backs up a cluster that runs elsewhere. It does not repair the cluster, and changes it only when you ask.',
   'external.caCert': 'CA certificate (PEM, required for https)',
   'external.caUntil': 'CA valid until {date}',
   'external.cert': 'Client certificate (PEM)',
   'external.certUntil': 'Client certificate valid until {date}',
-  'external.compactHint': 'Revisions before the current one can no longer be read or watched. This cannot be undone. Kubernetes compacts its own etcd.',
+  'external.compactHint':
+    'Revisions before the current one can no longer be read or watched. This cannot be undone. Kubernetes compacts its own etcd.',
   'external.connection': 'Endpoints and credentials',
-  'external.defragmentHint': 'Each member stops serving while it is defragmented, and needs free disk space for a copy of its data. The leader goes last.',
+  'external.defragmentHint':
+    'Each member stops serving while it is defragmented, and needs free disk space for a copy of its data. The leader goes last.',
   'external.detach': 'Detach cluster',
-  'external.detachHint': 'The cluster keeps running unchanged. cetcd stops monitoring it and backing it up, and deletes its stored credentials.',
+  'external.detachHint':
+    'The cluster keeps running unchanged. cetcd stops monitoring it and backing it up, and deletes its stored credentials.',
   'external.detachTitle': 'Detach {name}?',
-  'external.disarmHint': 'Fix the cause first. NOSPACE returns while the database exceeds its quota. Disarming CORRUPT lets members with different data serve clients again.',
+  'external.disarmHint':
+    'Fix the cause first. NOSPACE returns while the database exceeds its quota. Disarming CORRUPT lets members with different data serve clients again.',
   'external.endpoints': 'Client URLs',
   'external.endpointsHint': 'One for each member is best, such as https://10.0.0.11:2379. A load balancer also works.',
   'external.key': 'Client key (PEM)',
@@ -23,7 +28,8 @@ export const external = {
   'external.newCluster': 'Accept a rebuilt cluster with a new ID',
   'external.onRequest': 'Only on request',
   'external.password': 'Password',
-  'external.replaceHint': 'Enter all credentials, including those that stay the same. They are checked before they replace the stored ones.',
+  'external.replaceHint':
+    'Enter all credentials, including those that stay the same. They are checked before they replace the stored ones.',
   'external.sameCluster': 'Must be the same cluster ({id})',
   'external.submit': 'Attach',
   'external.user': 'etcd user',

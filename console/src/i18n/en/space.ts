@@ -2,7 +2,8 @@
 
 export const space = {
   'space.analyze': 'Analyze',
-  'space.approximate': 'These figures are approximate, because there are too many groups to track. Each size can be off by up to {size}.',
+  'space.approximate':
+    'These figures are approximate, because there are too many groups to track. Each size can be off by up to {size}.',
   'space.clusterScope': '(cluster scope)',
   'space.current': 'Current size',
   'space.database': 'Database',
@@ -13,7 +14,8 @@ export const space = {
   'space.fresh': 'Take a snapshot and analyze it',
   'space.growth': 'Growth',
   'space.growthValue': '{size} and {keys} keys. Database: {database}.',
-  'space.hint': 'The analysis reads a snapshot and sends no request to the cluster. Click a prefix or a resource for a closer look.',
+  'space.hint':
+    'The analysis reads a snapshot and sends no request to the cluster. Click a prefix or a resource for a closer look.',
   'space.keys': 'Keys',
   'space.keysBelow': 'Keys below {prefix}',
   'space.keysValue': '{count} ({size}), {leased} with a lease',

@@ -11,13 +11,15 @@ export const external: Record<keyof typeof en, string> = {
   'external.caUntil': 'CA 有效期至 {date}',
   'external.cert': '客户端证书（PEM）',
   'external.certUntil': '客户端证书有效期至 {date}',
-  'external.compactHint': '压缩后将无法再读取或监听当前版本之前的历史版本，且无法撤销。Kubernetes 会自行压缩它的 etcd。',
+  'external.compactHint':
+    '压缩后将无法再读取或监听当前版本之前的历史版本，且无法撤销。Kubernetes 会自行压缩它的 etcd。',
   'external.connection': '地址与凭证',
   'external.defragmentHint': '成员在整理期间无法提供服务，并且需要足以容纳一份数据副本的磁盘空间。Leader 最后整理。',
   'external.detach': '解除接入',
   'external.detachHint': '集群保持原样继续运行。cetcd 将停止监控和备份，并删除已保存的凭证。',
   'external.detachTitle': '解除接入 {name}？',
-  'external.disarmHint': '请先排除原因。只要数据库仍超出配额，NOSPACE 就会再次触发。解除 CORRUPT 后，数据不一致的成员会重新为客户端提供服务。',
+  'external.disarmHint':
+    '请先排除原因。只要数据库仍超出配额，NOSPACE 就会再次触发。解除 CORRUPT 后，数据不一致的成员会重新为客户端提供服务。',
   'external.endpoints': '客户端 URL',
   'external.endpointsHint': '最好为每个成员各填一个，例如 https://10.0.0.11:2379。也可以填写负载均衡器的地址。',
   'external.key': '客户端私钥（PEM）',

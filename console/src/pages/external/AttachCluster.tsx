@@ -51,7 +51,12 @@ export function ConnectionFields({ form, value, onChange }: FieldsProps) {
   })
   return (
     <>
-      <Field label={t('external.endpoints')} hint={t('external.endpointsHint')} problem={form.problem('Endpoints')} required>
+      <Field
+        label={t('external.endpoints')}
+        hint={t('external.endpointsHint')}
+        problem={form.problem('Endpoints')}
+        required
+      >
         {(control) => <Textarea {...control} {...bind('endpoints')} rows={2} className="mono" />}
       </Field>
       {PEM_FIELDS.map(({ field, parameter, label }) => (

@@ -54,7 +54,12 @@ export function ExternalConfiguration({ instance }: { instance: Etcd }) {
           action={t('operate.submit')}
           editor={<DefragmentEditor instance={instance} />}
         />
-        <Setting title={t.word('task', 'disarm_alarm')} value={onRequest} action={t('operate.submit')} editor={<DisarmEditor />} />
+        <Setting
+          title={t.word('task', 'disarm_alarm')}
+          value={onRequest}
+          action={t('operate.submit')}
+          editor={<DisarmEditor />}
+        />
       </SettingGroup>
       <SettingGroup title={t('configuration.general')}>
         <Names {...state} />
@@ -95,9 +100,17 @@ function ConnectionEditor({ attachment }: { attachment: Attachment }) {
 function DefragmentEditor({ instance }: { instance: Etcd }) {
   const t = useT()
   const [member, setMember] = useState('')
-  const members = [{ value: '', label: t('operate.all') }, ...(instance.Members ?? []).map(({ Name }) => ({ value: Name, label: Name }))]
+  const members = [
+    { value: '', label: t('operate.all') },
+    ...(instance.Members ?? []).map(({ Name }) => ({ value: Name, label: Name })),
+  ]
   return (
-    <Editor action="DefragmentEtcdMembers" request={given({ Member: member })} hint={t('external.defragmentHint')} submit={t('operate.submit')}>
+    <Editor
+      action="DefragmentEtcdMembers"
+      request={given({ Member: member })}
+      hint={t('external.defragmentHint')}
+      submit={t('operate.submit')}
+    >
       {() => (
         <Field label={t('logs.member')}>
           {(control) => <Select {...control} value={member} onChange={setMember} choices={members} />}
@@ -112,7 +125,12 @@ function DisarmEditor() {
   const [alarm, setAlarm] = useState('NOSPACE')
   const alarms = ['NOSPACE', 'CORRUPT'].map((value) => ({ value, label: value }))
   return (
-    <Editor action="DisarmEtcdAlarm" request={{ Alarm: alarm }} hint={t('external.disarmHint')} submit={t('operate.submit')}>
+    <Editor
+      action="DisarmEtcdAlarm"
+      request={{ Alarm: alarm }}
+      hint={t('external.disarmHint')}
+      submit={t('operate.submit')}
+    >
       {() => (
         <Field label={t('external.alarm')}>
           {(control) => <Select {...control} value={alarm} onChange={setAlarm} choices={alarms} />}

@@ -1,6 +1,6 @@
 // What takes the space in a snapshot of the instance.
 
-import { useEffect, useState, type FormEvent } from 'react'
+import { type FormEvent, useEffect, useState } from 'react'
 import { ApiError, call } from '../../api/client'
 import { useChange } from '../../api/queries'
 import type { DescribeEtcdKeyspaceRequest, DescribeEtcdKeyspaceResponse } from '../../api/types'
@@ -54,8 +54,13 @@ function SpaceOf({ id }: { id: string }) {
   const [options, setOptions] = useState(DEFAULTS)
   const [refusal, setRefusal] = useState<unknown>()
   const { answer, error } = useAnalysis(id, options)
-  const stored = (useBackups(id).data?.snapshots ?? []).filter(({ Name, State }) => State === 'done' || Name === form.SnapshotName)
-  const snapshots = (none: string) => [{ value: '', label: none }, ...stored.map(({ Name }) => ({ value: Name, label: Name }))]
+  const stored = (useBackups(id).data?.snapshots ?? []).filter(
+    ({ Name, State }) => State === 'done' || Name === form.SnapshotName,
+  )
+  const snapshots = (none: string) => [
+    { value: '', label: none },
+    ...stored.map(({ Name }) => ({ value: Name, label: Name })),
+  ]
   const set = (changed: Partial<typeof DEFAULTS>) => setForm({ ...form, ...changed })
   const analyze = (changed: Partial<typeof DEFAULTS> = {}) => {
     set(changed)
@@ -81,7 +86,12 @@ function SpaceOf({ id }: { id: string }) {
         <div className="filters">
           <Field label={t('space.snapshot')}>
             {(control) => (
-              <Select {...control} value={form.SnapshotName} onChange={(SnapshotName) => set({ SnapshotName })} choices={snapshots(t('space.newest'))} />
+              <Select
+                {...control}
+                value={form.SnapshotName}
+                onChange={(SnapshotName) => set({ SnapshotName })}
+                choices={snapshots(t('space.newest'))}
+              />
             )}
           </Field>
           <Field label={t('space.since')}>
@@ -95,19 +105,39 @@ function SpaceOf({ id }: { id: string }) {
             )}
           </Field>
           <Field label={t('space.prefix')}>
-            {(control) => <Input {...control} value={form.Prefix} onChange={(Prefix) => set({ Prefix })} maxLength={2048} />}
+            {(control) => (
+              <Input {...control} value={form.Prefix} onChange={(Prefix) => set({ Prefix })} maxLength={2048} />
+            )}
           </Field>
           <Field label={t('space.separator')}>
-            {(control) => <Input {...control} value={form.Separator} onChange={(Separator) => set({ Separator })} maxLength={4} size={4} />}
+            {(control) => (
+              <Input
+                {...control}
+                value={form.Separator}
+                onChange={(Separator) => set({ Separator })}
+                maxLength={4}
+                size={4}
+              />
+            )}
           </Field>
           <Field label={t('space.depth')}>
             {(control) => (
-              <Select {...control} value={String(form.Depth)} onChange={(depth) => set({ Depth: Number(depth) })} choices={numbers([1, 2, 3, 4, 5, 6])} />
+              <Select
+                {...control}
+                value={String(form.Depth)}
+                onChange={(depth) => set({ Depth: Number(depth) })}
+                choices={numbers([1, 2, 3, 4, 5, 6])}
+              />
             )}
           </Field>
           <Field label={t('space.rows')}>
             {(control) => (
-              <Select {...control} value={String(form.Rows)} onChange={(rows) => set({ Rows: Number(rows) })} choices={numbers([10, 50, 200])} />
+              <Select
+                {...control}
+                value={String(form.Rows)}
+                onChange={(rows) => set({ Rows: Number(rows) })}
+                choices={numbers([10, 50, 200])}
+              />
             )}
           </Field>
         </div>
@@ -128,7 +158,9 @@ function SpaceOf({ id }: { id: string }) {
           {(control) => <progress id={control.id} value={answer.Percent} max={100} />}
         </Field>
       )}
-      {answer && analysis && <Totals name={answer.SnapshotName} takenAt={answer.TakenAt} prefix={options.Prefix} analysis={analysis} />}
+      {answer && analysis && (
+        <Totals name={answer.SnapshotName} takenAt={answer.TakenAt} prefix={options.Prefix} analysis={analysis} />
+      )}
       {analysis?.Tables.map((table) => (
         <UsageTable key={table.Kind} table={table} onPrefix={(Prefix) => analyze({ Prefix, Depth: 1 })} />
       ))}

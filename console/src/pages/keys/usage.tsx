@@ -18,9 +18,20 @@ const TITLES = {
 } as const
 
 const total = (usage: EtcdSpace) => usage.Bytes + usage.OldBytes
-const signed = (change: number, format: (size: number) => string = String) => `${change < 0 ? '−' : '+'}${format(Math.abs(change))}`
+const signed = (change: number, format: (size: number) => string = String) =>
+  `${change < 0 ? '−' : '+'}${format(Math.abs(change))}`
 
-export function Totals({ name, takenAt, prefix, analysis }: { name: string; takenAt: string; prefix: string; analysis: EtcdKeyspace }) {
+export function Totals({
+  name,
+  takenAt,
+  prefix,
+  analysis,
+}: {
+  name: string
+  takenAt: string
+  prefix: string
+  analysis: EtcdKeyspace
+}) {
   const t = useT()
   const { Usage: usage, Growth: growth } = analysis
   return (
@@ -32,7 +43,9 @@ export function Totals({ name, takenAt, prefix, analysis }: { name: string; take
           <Time at={takenAt} />
         </dd>
         <dt>{t('space.database')}</dt>
-        <dd>{t('space.databaseValue', { size: bytes(analysis.DatabaseBytes), revision: String(analysis.Revision) })}</dd>
+        <dd>
+          {t('space.databaseValue', { size: bytes(analysis.DatabaseBytes), revision: String(analysis.Revision) })}
+        </dd>
         <dt>{t('space.free')}</dt>
         <dd>{t('space.freeValue', { size: bytes(analysis.FreeBytes) })}</dd>
         <dt>{t('space.kind.leases')}</dt>
@@ -63,7 +76,8 @@ export function UsageTable({ table, onPrefix }: { table: EtcdSpaceTable; onPrefi
   const kind = table.Kind in TITLES ? (table.Kind as keyof typeof TITLES) : undefined
   const isGroup = !['largest_keys', 'history', 'leases'].includes(table.Kind)
   const isCompared = table.Rows.some((row) => row.Growth)
-  const rows: EtcdSpaceRow[] = total(table.Rest) > 0 ? [...table.Rows, { Name: t('space.rest'), Usage: table.Rest }] : table.Rows
+  const rows: EtcdSpaceRow[] =
+    total(table.Rest) > 0 ? [...table.Rows, { Name: t('space.rest'), Usage: table.Rest }] : table.Rows
   const name = ({ Name, Prefix }: EtcdSpaceRow) => {
     if (!Prefix) return Name || t(kind === 'namespaces' ? 'space.clusterScope' : 'space.noPrefix')
     return (
@@ -75,7 +89,9 @@ export function UsageTable({ table, onPrefix }: { table: EtcdSpaceTable; onPrefi
   return (
     <section className="card stack" aria-labelledby={`space-${table.Kind}`}>
       <h2 id={`space-${table.Kind}`}>{kind ? t(TITLES[kind]) : table.Kind}</h2>
-      {table.MaxErrorBytes > 0 && <Alert theme="warning" message={t('space.approximate', { size: bytes(table.MaxErrorBytes) })} />}
+      {table.MaxErrorBytes > 0 && (
+        <Alert theme="warning" message={t('space.approximate', { size: bytes(table.MaxErrorBytes) })} />
+      )}
       <Table
         rows={rows}
         id={(row) => String(rows.indexOf(row))}
@@ -92,7 +108,11 @@ export function UsageTable({ table, onPrefix }: { table: EtcdSpaceTable; onPrefi
           { title: t('space.size'), cell: (row) => bytes(total(row.Usage)) },
           { title: t('space.keys'), shown: isGroup || kind === 'leases', cell: (row) => row.Usage.KeyCount },
           { title: t('space.current'), shown: isGroup, cell: (row) => bytes(row.Usage.Bytes) },
-          { title: t('space.oldRevisions'), shown: isGroup || kind === 'history', cell: (row) => row.Usage.OldRevisions },
+          {
+            title: t('space.oldRevisions'),
+            shown: isGroup || kind === 'history',
+            cell: (row) => row.Usage.OldRevisions,
+          },
           { title: t('space.old'), shown: isGroup, cell: (row) => bytes(row.Usage.OldBytes) },
           { title: t('space.ttl'), shown: kind === 'leases', cell: (row) => row.GrantedSeconds },
         ]}

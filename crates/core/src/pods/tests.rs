@@ -44,7 +44,7 @@ fn invalid_settings_are_refused_with_the_reason() {
     for (settings, reason) in [
         (json!([]), "JSON object"),
         (json!({ "toleration": [] }), "unknown field"),
-        (json!({ "affinity": { "nodeAfinity": {} } }), "unknown field"),
+        (json!({ "affinity": { "nodePreference": {} } }), "unknown field"),
         (json!({ "labels": many }), "at most 32"),
         (json!({ "annotations": { "a": "x".repeat(MAX_BYTES) } }), "16384 bytes"),
         (json!({ "labels": { "cetcd/serving": "true" } }), "reserved"),
