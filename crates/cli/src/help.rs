@@ -19,30 +19,32 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 8] = [
-    ("Get started", &["serve", "login", "create", "attach", "credentials", "ctl", "console"]),
+    ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
     ("Inspect", &["status", "list", "get", "members", "top", "analyze", "alarm", "events", "logs", "tasks", "wait"]),
-    ("Change", &["apply", "diff", "resize", "upgrade", "modify", "settings", "cancel", "protect", "delete"]),
     (
-        "Maintain and repair",
+        "Change",
         &[
-            "restart",
-            "move-leader",
-            "defrag",
-            "compact",
-            "disarm",
-            "pause",
-            "resume",
+            "apply",
+            "diff",
+            "resize",
+            "upgrade",
+            "modify",
+            "settings",
+            "cancel",
+            "protect",
             "hibernate",
             "wake",
-            "recover",
-            "doctor",
-            "report",
+            "delete",
         ],
     ),
-    ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence"]),
+    (
+        "Maintain and repair",
+        &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor"],
+    ),
+    ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence", "attach"]),
     ("Control access", &["auth", "internet", "access", "account", "key", "audit"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
-    ("Tools", &["context", "whoami", "api", "completions", "version"]),
+    ("Tools", &["context", "whoami", "api", "report", "completions", "version"]),
 ];
 
 /// The commands that the short help describes. It lists only the names of the others.

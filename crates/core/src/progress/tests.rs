@@ -45,6 +45,7 @@ fn well() -> (Instance, Status, Observed) {
     status.cluster_id = Some(CLUSTER);
     status.observed_generation = 1;
     let observed = Observed {
+        objects: crate::objects::ObservedObjects::default(),
         jobs: Vec::new(),
         missing_versions: Vec::new(),
         snapshot_running: false,
