@@ -375,7 +375,7 @@ impl Client {
             source_ip: std::net::Ipv4Addr::LOCALHOST.into(),
             now: self.0.world.clock.now(),
         };
-        let result = self.following(Handler::<A>::handle(&self.0.service, &context, request)).await;
+        let result = self.following(Box::pin(Handler::<A>::handle(&self.0.service, &context, request))).await;
         if let Err(error) = &result {
             self.0.sim.state().note(format_args!("{} fails: {error}", A::INFO.name));
         }
