@@ -72,7 +72,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         unless(ConditionKind::MembersObserved, unobserved(observed)),
         readable(status, observed),
         quarantine(inputs),
-        unless(ConditionKind::MembersHealthy, members_down(down, survivors, status.members.len())),
+        unless(ConditionKind::MembersHealthy, members_down(down, survivors, status.members.len()).and(missing(inputs))),
         (ConditionKind::Quorum, healthy >= quorum(voters), quorum_reason),
         (ConditionKind::EndpointServing, observed.endpoint.serving, why_closed(observed)),
         unless(ConditionKind::ConnectionsLeft, crowded(observed)),
@@ -80,6 +80,13 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         certificates(inputs),
         unless(ConditionKind::LeaseRuns, lease(inputs)),
     ]
+}
+
+/// Reports members that were removed and have no successor yet. Members that a pending resize will add are not missing.
+fn missing(inputs: &Inputs<'_>) -> Option<Fact> {
+    let (members, wanted) = (inputs.status.members.len(), inputs.instance.spec.slots().count());
+    let is_converged = inputs.status.observed_generation >= inputs.instance.generation;
+    (is_converged && members < wanted).then_some(Fact::MembersMissing { members, wanted })
 }
 
 /// Returns the number of voters that serve and the number of all voters.

@@ -126,6 +126,7 @@ facts! {
     // Members.
     OneMemberDown { members: usize } "1 of {members} members is down" / "{members} 个成员中有 1 个不可用",
     MembersDown { down: usize, members: usize } "{down} of {members} members are down" / "{members} 个成员中有 {down} 个不可用",
+    MembersMissing { members: usize, wanted: usize } "the cluster has only {members} of its {wanted} members" / "集群应有 {wanted} 个成员，目前只有 {members} 个",
     NoProcess { ordinal: u32 } "member {ordinal} is not running" / "成员 {ordinal} 未运行",
     Ended { ordinal: u32, error: String } "member {ordinal} has exited: {error}" / "成员 {ordinal} 已退出：{error}",
     EndedWithoutError { ordinal: u32 } "member {ordinal} has exited" / "成员 {ordinal} 已退出",

@@ -35,6 +35,17 @@ fn members_healthy((instance, status, observed): &World) -> String {
 }
 
 #[test]
+fn cluster_is_unhealthy_between_the_removal_of_a_member_and_its_replacement() {
+    let mut world = unresponsive(600);
+    world.1.members.remove(1);
+    world.2.members.remove(1);
+    world.1.observed_generation = world.0.generation;
+    assert_eq!(members_healthy(&world), "the cluster has only 2 of its 3 members");
+    world.0.generation += 1;
+    assert_eq!(members_healthy(&world), "", "a pending resize may add the member");
+}
+
+#[test]
 fn frozen_member_is_restarted_after_seven_seconds() {
     assert!(!is_restarted(&with(unresponsive(6), 1, [6; 3])));
     assert!(is_restarted(&with(unresponsive(6), 1, [7; 3])));
