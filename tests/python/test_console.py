@@ -3,11 +3,16 @@
 import contextlib
 import os
 import subprocess
+import tarfile
 
 import pytest
+from support import processes
 from support.alertmanager import alertmanager
+from support.members import member_processes
 from support.prometheus import found
 from support.server import ROOT, VERSIONS, Server, free_port
+from support.source import Source
+from test_attach import served
 from test_other_sdks import prepared, run
 
 
@@ -51,13 +56,13 @@ def place_to_visit(server):
             process.terminate()
 
 
-def visit(server, version, story, long=False):
+def visit(server, version, story, long=False, **environment):
     modules, browser = prepared("console"), prepared("chromium")
     with place_to_visit(server) as host:
         run(server, version, ["node", "--test", str(ROOT / "tests/console" / story)], patience=1500, NODE_PATH=modules,
-            CETCD_TEST_ENDPOINT=host, CETCD_TEST_LONG="1" if long else "", CETCD_TEST_ALERTMANAGER=server.settings["CETCD_ALERTS_ALERTMANAGER"],
-            CETCD_TEST_PROMETHEUS="1" if server.settings["CETCD_PROMETHEUS_BINARY"] else "", CETCD_TEST_CHROMIUM=browser, CETCD_TEST_DATA_DIR=str(server.data_dir),
-            CETCD_TEST_ETCDCTL=str(VERSIONS / version / "etcdctl"))
+            CETCD_TEST_ENDPOINT=host, CETCD_TEST_LONG="1" if long else "", CETCD_TEST_ALERTMANAGER=server.settings.get("CETCD_ALERTS_ALERTMANAGER", ""),
+            CETCD_TEST_PROMETHEUS="1" if server.settings.get("CETCD_PROMETHEUS_BINARY") else "", CETCD_TEST_CHROMIUM=browser, CETCD_TEST_DATA_DIR=str(server.data_dir),
+            CETCD_TEST_ETCDCTL=str(VERSIONS / version / "etcdctl"), **environment)
 
 
 @pytest.mark.e2e
@@ -71,3 +76,38 @@ def test_a_life_by_the_console(server, version, e2e):
 @pytest.mark.timeout(300)
 def test_a_list_of_five_hundred(server, version, e2e):
     visit(server, version, "many.test.js", long=e2e)
+
+
+@pytest.mark.e2e
+@pytest.mark.timeout(600)
+def test_attach_migrate_and_release_by_the_console(version, tmp_path):
+    port, archive = free_port(), tmp_path / "release.tar"
+    with (
+        Source(tmp_path / "source", version, ["127.0.0.1"], ports=(free_port(), free_port())) as source,
+        served(CETCD_INTERNET_ADDRESS="127.0.0.1", CETCD_INTERNET_PORTS=f"{port}-{port}") as server,
+    ):
+        source.etcdctl("put", "written", "before the migration")
+        try:
+            visit(server, version, "moving.test.js", CETCD_TEST_SOURCE_URL=source.urls[0], CETCD_TEST_SOURCE_PKI=str(source.pki.folder),
+                  CETCD_TEST_ARCHIVE=str(archive))
+            with tarfile.open(archive) as files:
+                files.extractall(tmp_path / "release", filter="data")
+            (folder,) = (tmp_path / "release").iterdir()
+            ((name, member),) = member_processes(server, folder.name).items()
+            for file in ("README.md", "renew.sh", f"systemd/{name}.service", f"{name}/tls/server.crt", "client/client.key"):
+                assert (folder / file).stat().st_size > 0, file
+            # A restore verifies the snapshot's checksum.
+            tool = VERSIONS / version / ("etcdutl" if (VERSIONS / version / "etcdutl").exists() else "etcdctl")
+            subprocess.run([tool, "snapshot", "restore", folder / "snapshot.db", "--data-dir", tmp_path / "restored"], check=True)
+            assert b"before the migration" in (tmp_path / "restored/member/snap/db").read_bytes()
+
+            assert server.stop() == 0
+            # The source's client certificate is still valid, because the migration adopted its CA.
+            released = [member.flag("listen-client-urls")]
+            source.etcdctl("put", "released", "yes", endpoints=released)
+            assert "before the migration" in source.etcdctl("get", "written", endpoints=released).stdout
+        finally:
+            # cetcd does not stop a released member.
+            if server.running():
+                server.kill()
+            processes.end_all(server.data_dir)

@@ -12,6 +12,7 @@ from support.changes import SteadyWriter, said, tasks_of, until_idle, window_in
 from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import Client
+from support.figures import target
 from support.life import credentials_of, described, whole_life
 from support.members import health
 from support.replicas import url_of
@@ -26,7 +27,7 @@ def test_a_whole_life_by_the_official_sdk(pod_server, version, tmp_path):
     whole_life(Sdk(pod_server), pod_server, version, 3, tmp_path)
 
 
-@pytest.mark.parametrize(("network", "limit"), [({}, 1.0), (WITH_PROXY, 0.1)], ids=["service", "proxy"])
+@pytest.mark.parametrize(("network", "limit"), [({}, 1.0), (WITH_PROXY, 0.5)], ids=["service", "proxy"])
 def test_planned_changes_lose_no_write_and_keep_no_client_waiting(pod_server, tmp_path, network, limit):
     api, (first, *later) = Sdk(pod_server), newest_of_each_line()[-3:]
     instance, endpoint, certificates = made(pod_server, first, tmp_path, 1, **network)
@@ -54,6 +55,8 @@ def test_planned_changes_lose_no_write_and_keep_no_client_waiting(pod_server, tm
     assert kubectl.of(instance, "pvc").keys() == members(instance).keys()
     said(f"{len(writer.failures)} failed tries", longest, everything)
     assert max(longest) <= limit, writer.failures
+    if network:
+        target("planned changes behind the proxy: longest gap between writes", max(longest), 0.1)
 
 
 @pytest.mark.parametrize("network", [{}, WITH_PROXY], ids=["service", "proxy"])

@@ -128,7 +128,7 @@ def shell():
 
 
 @pytest.mark.timeout(600)
-@pytest.mark.parametrize("page", [page for page in PAGES if not page.endswith(("/disaster-recovery.md", "/connect.md", "/attach.md"))])  # tested separately
+@pytest.mark.parametrize("page", [page for page in PAGES if not page.endswith(("/disaster-recovery.md", "/connect.md", "/attach.md", "/migrate.md", "/release.md"))])  # tested separately
 def test_every_command_works_as_it_stands(shell, page):
     if ENVIRONMENT not in commands(page):
         shell.type(ENVIRONMENT)

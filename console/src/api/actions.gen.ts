@@ -31,9 +31,12 @@ import type {
   EtcdLease,
   EtcdMemberState,
   EtcdMetricSeries,
+  EtcdMigrationMember,
   EtcdMonitorSettings,
+  EtcdPeerCredentials,
   EtcdPermission,
   EtcdPrometheus,
+  EtcdReleaseFile,
   EtcdRestoreTarget,
   EtcdRestoreTransfer,
   EtcdRole,
@@ -64,6 +67,16 @@ import type {
   TaskStepInfo,
   VersionInstance,
 } from './structures.gen'
+
+export interface AbortEtcdMigrationRequest {
+  InstanceId: string
+  Force?: boolean | null
+  DryRun?: boolean | null
+}
+
+export interface AbortEtcdMigrationResponse {
+  RequestId: string
+}
 
 export interface AddUserRequest {
   Name: string
@@ -724,6 +737,18 @@ export interface DescribeEtcdMetricsResponse {
   RequestId: string
 }
 
+export interface DescribeEtcdMigrationRequest {
+  InstanceId: string
+}
+
+export interface DescribeEtcdMigrationResponse {
+  State: string
+  Reason: string
+  Members: EtcdMigrationMember[]
+  NextSteps: string[]
+  RequestId: string
+}
+
 export interface DescribeEtcdPrometheusAccessRequest {
   PrometheusId: string
 }
@@ -964,6 +989,16 @@ export interface EnableEtcdInternetRequest {
 }
 
 export interface EnableEtcdInternetResponse {
+  RequestId: string
+}
+
+export interface FinishEtcdMigrationRequest {
+  InstanceId: string
+  Force?: boolean | null
+  DryRun?: boolean | null
+}
+
+export interface FinishEtcdMigrationResponse {
   RequestId: string
 }
 
@@ -1349,6 +1384,20 @@ export interface RecoverEtcdInstanceResponse {
   RequestId: string
 }
 
+export interface ReleaseEtcdInstanceRequest {
+  InstanceId: string
+  Checksum?: string | null
+  DryRun?: boolean | null
+}
+
+export interface ReleaseEtcdInstanceResponse {
+  Files?: EtcdReleaseFile[] | null
+  Checksum?: string | null
+  SnapshotPath?: string | null
+  Ticket?: string | null
+  RequestId: string
+}
+
 export interface RemoveUserFromGroupRequest {
   Info: GroupIdOfUidInfo[]
   DryRun?: boolean | null
@@ -1505,6 +1554,30 @@ export interface ShareEtcdSnapshotResponse {
   RequestId: string
 }
 
+export interface StartEtcdMigrationRequest {
+  InstanceId: string
+  PeerCredentials: EtcdPeerCredentials
+  PeerAddress?: string | null
+  MaxRequestBytes: number
+  MaxTxnOps: number
+  HeartbeatInterval?: number | null
+  ElectionTimeout?: number | null
+  Size?: number | null
+  VpcId?: string | null
+  SubnetIds?: string[] | null
+  EtcdVersion?: string | null
+  DiskSize?: number | null
+  ClientCa?: EtcdCaInput | null
+  CheckOnly?: boolean | null
+  DryRun?: boolean | null
+}
+
+export interface StartEtcdMigrationResponse {
+  EtcdVersion: string
+  Warnings: string[]
+  RequestId: string
+}
+
 export interface TestUserAccessRequest {
   TargetUin: number
   ActionName: string
@@ -1597,6 +1670,7 @@ export interface WakeEtcdInstanceResponse {
 }
 
 export interface Actions {
+  AbortEtcdMigration: { request: AbortEtcdMigrationRequest; response: AbortEtcdMigrationResponse }
   AddUser: { request: AddUserRequest; response: AddUserResponse }
   AddUserToGroup: { request: AddUserToGroupRequest; response: AddUserToGroupResponse }
   AssumeRole: { request: AssumeRoleRequest; response: AssumeRoleResponse }
@@ -1650,6 +1724,7 @@ export interface Actions {
   DescribeEtcdMemberLog: { request: DescribeEtcdMemberLogRequest; response: DescribeEtcdMemberLogResponse }
   DescribeEtcdMembers: { request: DescribeEtcdMembersRequest; response: DescribeEtcdMembersResponse }
   DescribeEtcdMetrics: { request: DescribeEtcdMetricsRequest; response: DescribeEtcdMetricsResponse }
+  DescribeEtcdMigration: { request: DescribeEtcdMigrationRequest; response: DescribeEtcdMigrationResponse }
   DescribeEtcdPrometheus: { request: DescribeEtcdPrometheusRequest; response: DescribeEtcdPrometheusResponse }
   DescribeEtcdPrometheusAccess: { request: DescribeEtcdPrometheusAccessRequest; response: DescribeEtcdPrometheusAccessResponse }
   DescribeEtcdQuota: { request: DescribeEtcdQuotaRequest; response: DescribeEtcdQuotaResponse }
@@ -1674,6 +1749,7 @@ export interface Actions {
   DisarmEtcdAlarm: { request: DisarmEtcdAlarmRequest; response: DisarmEtcdAlarmResponse }
   EnableEtcdInstanceDeletionProtection: { request: EnableEtcdInstanceDeletionProtectionRequest; response: EnableEtcdInstanceDeletionProtectionResponse }
   EnableEtcdInternet: { request: EnableEtcdInternetRequest; response: EnableEtcdInternetResponse }
+  FinishEtcdMigration: { request: FinishEtcdMigrationRequest; response: FinishEtcdMigrationResponse }
   GetCallerIdentity: { request: GetCallerIdentityRequest; response: GetCallerIdentityResponse }
   GetFederationToken: { request: GetFederationTokenRequest; response: GetFederationTokenResponse }
   GetGroup: { request: GetGroupRequest; response: GetGroupResponse }
@@ -1705,6 +1781,7 @@ export interface Actions {
   OpenEtcdEventStream: { request: OpenEtcdEventStreamRequest; response: OpenEtcdEventStreamResponse }
   PauseEtcdInstance: { request: PauseEtcdInstanceRequest; response: PauseEtcdInstanceResponse }
   RecoverEtcdInstance: { request: RecoverEtcdInstanceRequest; response: RecoverEtcdInstanceResponse }
+  ReleaseEtcdInstance: { request: ReleaseEtcdInstanceRequest; response: ReleaseEtcdInstanceResponse }
   RemoveUserFromGroup: { request: RemoveUserFromGroupRequest; response: RemoveUserFromGroupResponse }
   RenewEtcdInstance: { request: RenewEtcdInstanceRequest; response: RenewEtcdInstanceResponse }
   ResizeEtcdInstance: { request: ResizeEtcdInstanceRequest; response: ResizeEtcdInstanceResponse }
@@ -1719,6 +1796,7 @@ export interface Actions {
   SetEtcdRole: { request: SetEtcdRoleRequest; response: SetEtcdRoleResponse }
   SetEtcdUser: { request: SetEtcdUserRequest; response: SetEtcdUserResponse }
   ShareEtcdSnapshot: { request: ShareEtcdSnapshotRequest; response: ShareEtcdSnapshotResponse }
+  StartEtcdMigration: { request: StartEtcdMigrationRequest; response: StartEtcdMigrationResponse }
   TestUserAccess: { request: TestUserAccessRequest; response: TestUserAccessResponse }
   UpdateAccessKey: { request: UpdateAccessKeyRequest; response: UpdateAccessKeyResponse }
   UpdateAssumeRolePolicy: { request: UpdateAssumeRolePolicyRequest; response: UpdateAssumeRolePolicyResponse }

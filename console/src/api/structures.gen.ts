@@ -308,9 +308,23 @@ export interface EtcdMetricSeries {
   Values: number[]
 }
 
+export interface EtcdMigrationMember {
+  Name: string
+  Side: string
+  MemberId: string
+  Role: string
+  PeerUrl: string
+}
+
 export interface EtcdMonitorSettings {
   PrometheusCreationParam?: PrometheusCreationParam | null
   ExistedPrometheusInstanceId?: string | null
+}
+
+export interface EtcdPeerCredentials {
+  Ca: string
+  Certificate?: string | null
+  Key: string
 }
 
 export interface EtcdPermission {
@@ -339,6 +353,11 @@ export interface EtcdPrometheusWatched {
   Members: number
   Read: number
   Reason: string
+}
+
+export interface EtcdReleaseFile {
+  Path: string
+  Content: string
 }
 
 export interface EtcdRestoreTarget {

@@ -57,12 +57,12 @@ export function InstancesPage() {
         <Button variant="outline" className="heading-action" onClick={() => setImporting(true)}>
           {t('import.title')}
         </Button>
-        <Link to="/instances/new" className="button-link">
-          {t('instances.create')}
-        </Link>
         <Button variant="outline" onClick={() => setAttaching(true)}>
           {t('external.attach')}
         </Button>
+        <Link to="/instances/new" className="button-link">
+          {t('instances.create')}
+        </Link>
       </div>
       {importing && <ImportSnapshot onClose={() => setImporting(false)} />}
       {attaching && <AttachCluster onClose={() => setAttaching(false)} />}
@@ -200,7 +200,7 @@ function Instances({ rows }: { rows: Row[] }) {
             cell: (instance) => (
               <div>
                 <Addresses instance={instance} />
-                <div className="quiet mono small">{instance.VpcId}</div>
+                {!isExternal(instance) && <div className="quiet mono small">{instance.VpcId}</div>}
               </div>
             ),
           },

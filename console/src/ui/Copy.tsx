@@ -55,9 +55,10 @@ export function Code({ code, label }: { code: string; label: string }) {
   )
 }
 
-/** Hands a text to the user as a file. */
-export function download(name: string, text: string): void {
-  const url = URL.createObjectURL(new Blob([text], { type: 'application/x-pem-file' }))
+/** Saves a blob, or a PEM text, as a file. */
+export function download(name: string, content: string | Blob): void {
+  const blob = typeof content === 'string' ? new Blob([content], { type: 'application/x-pem-file' }) : content
+  const url = URL.createObjectURL(blob)
   const link = document.createElement('a')
   link.href = url
   link.download = name

@@ -12,11 +12,14 @@ interface Props {
   form: Form
   submit: string
   disabled?: boolean
+  danger?: boolean
+  /** Another button, shown before the one that submits. */
+  secondary?: ReactNode
   onClose: () => void
   children: ReactNode
 }
 
-export function FormDialog({ title, form, submit, disabled = false, onClose, children }: Props) {
+export function FormDialog({ title, form, submit, disabled = false, danger = false, secondary, onClose, children }: Props) {
   const t = useT()
   const id = useId()
   return (
@@ -28,7 +31,8 @@ export function FormDialog({ title, form, submit, disabled = false, onClose, chi
           <Button variant="outline" onClick={onClose}>
             {t('common.cancel')}
           </Button>
-          <Button type="submit" form={id} theme="primary" loading={form.busy} disabled={disabled}>
+          {secondary}
+          <Button type="submit" form={id} theme={danger ? 'danger' : 'primary'} loading={form.busy} disabled={disabled}>
             {submit}
           </Button>
         </>

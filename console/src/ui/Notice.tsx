@@ -10,9 +10,14 @@ interface Props {
   operation?: ReactNode
 }
 
+/** A ref callback. A long dialog scrolls, and a result that appears at its end would otherwise be out of sight. */
+export function showInDialog(element: HTMLElement | null): void {
+  if (element?.closest('dialog')) element.scrollIntoView({ block: 'nearest' })
+}
+
 export function Alert({ theme, message, role, operation }: Props) {
   return (
-    <div className={`notice notice-${theme}`} role={role}>
+    <div className={`notice notice-${theme}`} role={role} ref={role === 'alert' ? showInDialog : undefined}>
       <div>{message}</div>
       {operation}
     </div>

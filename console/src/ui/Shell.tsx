@@ -1,5 +1,6 @@
 // What every page is in: where one can go, where one is, who one is.
 
+import { useQueryClient } from '@tanstack/react-query'
 import { Link, Outlet, useNavigate, useRouterState } from '@tanstack/react-router'
 import { useEffect } from 'react'
 import { NetworkError } from '../api/client'
@@ -19,6 +20,12 @@ export function Preferences() {
   const t = useT()
   const theme = useTheme()
   const next = THEMES[(THEMES.indexOf(theme) + 1) % THEMES.length]!
+  const queries = useQueryClient()
+  const switchLanguage = () => {
+    setLanguage(t.language === 'zh' ? 'en' : 'zh')
+    // The server's messages are in the language of the request.
+    void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[0] !== 'schema' })
+  }
   return (
     <>
       <Button
@@ -33,7 +40,7 @@ export function Preferences() {
         variant="text"
         size="small"
         lang={t.language === 'zh' ? 'en' : 'zh-CN'}
-        onClick={() => setLanguage(t.language === 'zh' ? 'en' : 'zh')}
+        onClick={switchLanguage}
       >
         {t.language === 'zh' ? 'English' : '中文'}
       </Button>

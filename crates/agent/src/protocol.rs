@@ -102,6 +102,13 @@ pub enum Call {
     Forget {
         instance: InstanceId,
     },
+    Site {
+        spec: Box<MemberSpec>,
+        subnet: String,
+    },
+    Release {
+        instance: InstanceId,
+    },
     Disks,
     HasVersion(EtcdVersion),
     EnsureVersion(EtcdVersion),
@@ -202,6 +209,7 @@ impl Call {
             Self::DropStaged { instance, ordinal } => to_member("drop-staged", instance, ordinal),
             Self::DropReplaced { instance } => format!("drop-replaced {instance}"),
             Self::Forget { instance } => format!("forget {instance}"),
+            Self::Release { instance } => format!("release {instance}"),
             Self::EnsureEndpoint(spec) => format!("route {}", spec.instance),
             Self::Pause { instance, .. } => format!("pause {instance}"),
             Self::Resume { instance } => format!("resume {instance}"),
@@ -212,6 +220,7 @@ impl Call {
             | Self::Examine { .. }
             | Self::Log { .. }
             | Self::Observe { .. }
+            | Self::Site { .. }
             | Self::Disks
             | Self::HasVersion(_)
             | Self::EnsureVersion(_)

@@ -187,6 +187,8 @@ impl Agent {
             Call::DropReplaced { instance } => result(members.drop_replaced(&instance).await),
             Call::Observe { instance } => result(members.observe(&instance).await),
             Call::Forget { instance } => result(members.forget(&instance).await),
+            Call::Site { spec, subnet } => result(members.site(&spec, &subnet).await),
+            Call::Release { instance } => result(members.release(&instance).await),
             Call::Disks => result(members.disks().await),
             Call::HasVersion(version) => result(software.has(&version).await),
             Call::EnsureVersion(version) => result(software.ensure(&version).await),

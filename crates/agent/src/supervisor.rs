@@ -173,6 +173,7 @@ mod tests {
             initial_cluster: String::new(),
             token: String::new(),
             certificates: MemberCertificates::default(),
+            migration: None,
         }
     }
 

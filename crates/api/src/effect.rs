@@ -50,6 +50,8 @@ effects! {
         needs [DisableEtcdAuth], blocked by [DescribeEtcdCredentials];
     COPIES_DATA: "copies the instance's data into another instance", "会把该实例的数据复制到另一个实例",
         needs [DescribeEtcdCredentials], blocked by [DescribeEtcdKeys];
+    TAKES_CLUSTER: "takes the instance out of cetcd, with its data and the keys of its CAs", "会把实例连同其数据和 CA 私钥移出 cetcd",
+        needs [DescribeEtcdCredentials], blocked by [DeleteEtcdInstance, DescribeEtcdKeys, IssueEtcdCertificate];
     SHARES_DATA: "lets another account restore the instance's data", "会允许其他账号恢复该实例的数据",
         blocked by [DescribeEtcdCredentials, DescribeEtcdKeys, RestoreEtcdSnapshot];
     GIVES_DATA_ACCESS: "gives access to the instance's data", "可用于访问该实例的数据",

@@ -27,6 +27,7 @@ macro_rules! for_each_action {
     ($callback:ident $(, $($extra:tt)*)?) => {
         $callback! {
             $($($extra)*)?
+            AbortEtcdMigration,
             AddUser,
             AddUserToGroup,
             AssumeRole,
@@ -80,6 +81,7 @@ macro_rules! for_each_action {
             DescribeEtcdMemberLog,
             DescribeEtcdMembers,
             DescribeEtcdMetrics,
+            DescribeEtcdMigration,
             DescribeEtcdPrometheus,
             DescribeEtcdPrometheusAccess,
             DescribeEtcdQuota,
@@ -104,6 +106,7 @@ macro_rules! for_each_action {
             DisarmEtcdAlarm,
             EnableEtcdInstanceDeletionProtection,
             EnableEtcdInternet,
+            FinishEtcdMigration,
             GetCallerIdentity,
             GetFederationToken,
             GetGroup,
@@ -135,6 +138,7 @@ macro_rules! for_each_action {
             OpenEtcdEventStream,
             PauseEtcdInstance,
             RecoverEtcdInstance,
+            ReleaseEtcdInstance,
             RemoveUserFromGroup,
             RenewEtcdInstance,
             ResizeEtcdInstance,
@@ -149,6 +153,7 @@ macro_rules! for_each_action {
             SetEtcdRole,
             SetEtcdUser,
             ShareEtcdSnapshot,
+            StartEtcdMigration,
             TestUserAccess,
             UpdateAccessKey,
             UpdateAssumeRolePolicy,

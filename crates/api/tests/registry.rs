@@ -412,9 +412,9 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
             .contains(&field.name)
             || password
             || ["Ticket", "UploadTicket"].contains(&field.name)
-            || [("SetEtcdKey", "Content"), ("ImportEtcdSnapshot", "FileStart")].contains(&(place, field.name))
+            || [("SetEtcdKey", "Content"), ("ImportEtcdSnapshot", "FileStart"), ("EtcdReleaseFile", "Content")].contains(&(place, field.name))
             // A certificate file may have the key in it too.
-            || place == "EtcdCaInput"
+            || ["EtcdCaInput", "EtcdPeerCredentials"].contains(&place)
             || (["AttachEtcdCluster", "ModifyEtcdAttachment"].contains(&place)
                 && ["CaCert", "Cert"].contains(&field.name))
             || private_key;

@@ -18,7 +18,7 @@ use super::{
 const COMPLETE: &str = "CETCD_COMPLETE";
 
 /// Every command, by what a person wants to do.
-pub const GROUPS: [(&str, &[&str]); 8] = [
+pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
     ("Inspect", &["status", "list", "get", "members", "top", "analyze", "alarm", "events", "logs", "tasks", "wait"]),
     (
@@ -41,7 +41,8 @@ pub const GROUPS: [(&str, &[&str]); 8] = [
         "Maintain and repair",
         &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor"],
     ),
-    ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence", "attach"]),
+    ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence"]),
+    ("Move in and out", &["attach", "migrate", "release"]),
     ("Control access", &["auth", "internet", "access", "account", "key", "audit"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
     ("Tools", &["context", "whoami", "api", "report", "completions", "version"]),

@@ -31,6 +31,7 @@ mod internet;
 mod keys;
 mod login;
 mod members;
+mod migrate;
 mod modify;
 mod names;
 mod offers;
@@ -43,6 +44,7 @@ mod prometheus;
 mod recover;
 mod reference;
 mod refusal;
+mod release;
 mod relocate;
 mod report;
 mod restore;
@@ -202,6 +204,9 @@ enum Command {
     Attach(attach::Attach),
     /// Disarm a NOSPACE or CORRUPT alarm of an attached cluster
     Disarm(attach::Disarm),
+    /// Move an attached cluster to members that cetcd hosts, without downtime
+    #[command(subcommand)]
+    Migrate(migrate::Migrate),
     /// List instances
     #[command(visible_alias = "ls")]
     List(instances::List),
@@ -297,6 +302,8 @@ enum Command {
     Subnets,
     /// Delete an instance and wait until it is gone. An attached cluster is only detached
     Delete(instances::Delete),
+    /// Take an instance out of cetcd and keep its members running
+    Release(release::Release),
     /// List API actions, print the API schema, or call an action
     #[command(subcommand)]
     Api(api::Api),
@@ -440,6 +447,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Create(create) => create::run(&Client::open(&global)?, create, global.output)?,
         Command::Attach(attach) => attach::attach(&Client::open(&global)?, &attach, global.output)?,
         Command::Disarm(disarm) => attach::disarm(&Client::open(&global)?, &disarm)?,
+        Command::Migrate(command) => migrate::run(&Client::open(&global)?, &command, global.output)?,
         Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
@@ -467,6 +475,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Backup(create) => snapshot::run(&global, &snapshot::Snapshots::Create(create))?,
         Command::Restore(restore) => restore::run(&global, &restore)?,
         Command::Policy(command) => policy::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Release(release) => release::run(&Client::open(&global)?, &release)?,
         Command::Delete(delete) => instances::delete(&Client::open(&global)?, &delete)?,
     }
     output::finish(global.output)?;

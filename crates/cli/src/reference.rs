@@ -47,6 +47,7 @@ mod tests {
             [Wait, ReadLogs, AdmitPod, Renew, Resume, SupplyPassword, cancel, Recover, Restore, Unprotect, Delete];
         let without_backup = [None, Some("nightly".to_owned())].map(|snapshot| RestoreWithoutBackup { snapshot });
         let before_backup = [
+            ReadMigration,
             RecoverBeforeRestore,
             CancelRestore { task: "task".to_owned() },
             CancelHibernation { task: "task".to_owned() },

@@ -145,6 +145,9 @@ fn one(client: &Client, id: &str, format: Format) -> Result<()> {
     say!("{name} ({id}) is {state}, {}\n", marked(&instance, &version))?;
     print_members(&members, format)?;
     say!("\n{}", last_backup(&backups.backups))?;
+    if let Some(migration) = super::migrate::summary(client, &id) {
+        say!("\n{migration}")?;
+    }
     let failed = last_change(client, &id)?.filter(|task| task.life_state == "failed");
     if let Some(task) = &failed {
         let (kind, at) = (titles::of_task(task), &task.updated_at);

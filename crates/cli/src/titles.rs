@@ -8,6 +8,7 @@ pub fn of_task(task: &EtcdTaskInfo) -> String {
     let title = match task.task_type.as_str() {
         "create_instance" => "Create instance",
         "delete_instance" => "Delete instance",
+        "release_instance" => "Release instance",
         "resize_instance" => "Resize",
         "upgrade_instance" => "Upgrade",
         "modify_configuration" => "Change configuration",
@@ -24,6 +25,9 @@ pub fn of_task(task: &EtcdTaskInfo) -> String {
         "compact_history" => "Compact history",
         "hibernate_instance" => "Hibernate",
         "wake_instance" => "Wake",
+        "start_migration" => "Start migration",
+        "finish_migration" => "Finish migration",
+        "abort_migration" => "Abort migration",
         "disarm_alarm" => "Disarm alarm",
         // A newer service may have tasks that this release does not know.
         other => other,
@@ -107,6 +111,7 @@ mod tests {
         for kind in [
             TaskKind::CreateInstance,
             TaskKind::DeleteInstance,
+            TaskKind::ReleaseInstance,
             TaskKind::ResizeInstance,
             TaskKind::UpgradeInstance,
             TaskKind::ModifyConfiguration,
@@ -119,6 +124,9 @@ mod tests {
             TaskKind::DisableInternet,
             TaskKind::HibernateInstance,
             TaskKind::WakeInstance,
+            TaskKind::StartMigration,
+            TaskKind::FinishMigration,
+            TaskKind::AbortMigration,
         ] {
             assert_ne!(
                 of_task(&EtcdTaskInfo { task_type: kind.as_str().to_owned(), ..Default::default() }),

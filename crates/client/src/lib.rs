@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use cetcd_api::{
     Action, ActionInfo, Code, DRY_RUN, Product, REQUEST_ID, RequestOf,
-    actions::{ImportEtcdSnapshot, ImportEtcdSnapshotResponse},
+    actions::{ImportEtcdSnapshot, ImportEtcdSnapshotResponse, ReleaseEtcdInstance, ReleaseEtcdInstanceResponse},
 };
 use cetcd_signature::tc3::{Sign, sign};
 use secrecy::{ExposeSecret, SecretString};
@@ -32,6 +32,7 @@ pub use document::Document;
 pub use error::{CaError, Error};
 pub use paging::Paged;
 pub use reply::{List, Reply};
+pub use transport::Chunks;
 use transport::Transport;
 
 /// A key pair that signs requests.
@@ -148,6 +149,30 @@ impl Client {
             reason: format!("the response is HTTP {}", http.status),
         })?;
         reply::<ImportEtcdSnapshot>(unwrap_envelope(envelope)?)
+    }
+
+    /// Downloads the snapshot of a release with the ticket that `ReleaseEtcdInstance` returned.
+    pub fn download(&self, prepared: &ReleaseEtcdInstanceResponse) -> Result<Chunks, Error> {
+        // Appended to the endpoint, anything but a path could name another host.
+        let path = prepared.snapshot_path.as_deref().filter(|path| path.starts_with('/'));
+        let (Some(path), Some(ticket)) = (path, &prepared.ticket) else {
+            return Err(Error::Mismatch { part: "response", action: ReleaseEtcdInstance::INFO.name });
+        };
+        let mut headers = vec![("X-Cetcd-Ticket", ticket.as_str())];
+        headers.extend(self.optional_headers());
+        let download = self.transport.get((&self.endpoint, path), &headers)?;
+        if download.is_binary {
+            return Ok(download.chunks);
+        }
+        // An error of the API is far shorter than this.
+        let body: Vec<u8> = download.chunks.map_while(Result::ok).flatten().take(1 << 16).collect();
+        if let Ok(envelope) = serde_json::from_slice(&body) {
+            unwrap_envelope(envelope)?;
+        }
+        Err(Error::Unreachable {
+            endpoint: cetcd_http::redact(&self.endpoint),
+            reason: format!("the response to GET {path} (HTTP {}) is not a snapshot", download.status),
+        })
     }
 
     fn optional_headers(&self) -> impl Iterator<Item = (&str, &str)> {

@@ -10,6 +10,10 @@ use crate::{CaError, Error};
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// How long an upload may stall, or wait for its response. A proxy may pass the whole file on only after it has arrived.
 const UPLOAD_PATIENCE: Duration = Duration::from_secs(600);
+/// The limit for a whole download.
+const DOWNLOAD_TIMEOUT: Duration = Duration::from_secs(6 * 3600);
+/// The limit for a download's size: twice the largest backend quota.
+const MAX_DOWNLOAD_BYTES: u64 = 16 << 30;
 /// The limit for a response's body.
 const MAX_BYTES: u64 = 50 * 1024 * 1024;
 /// How long an idle connection is kept for reuse.
@@ -17,7 +21,7 @@ const KEEP_ALIVE: Duration = Duration::from_secs(15);
 
 /// Sends HTTP requests, without a proxy. Clones share their connections.
 #[derive(Clone)]
-pub struct Transport(Client);
+pub struct Transport(Client, Trust);
 
 /// An HTTP response with any status.
 pub struct Response {
@@ -26,17 +30,31 @@ pub struct Response {
     pub body: Vec<u8>,
 }
 
+/// The chunks of a body. The iteration ends after the first error.
+pub type Chunks = Box<dyn Iterator<Item = Result<Vec<u8>, Error>>>;
+
+/// An HTTP response whose body has not been read yet.
+pub struct Download {
+    /// The code and its reason phrase.
+    pub status: String,
+    /// Whether the body is the requested file. Otherwise it describes an error.
+    pub is_binary: bool,
+    pub chunks: Chunks,
+}
+
 impl Transport {
     /// Trusts the certificates in `ca_pem`, or the machine's own if it is `None`.
     pub fn new(ca_pem: Option<&[u8]>) -> Result<Self, CaError> {
-        Ok(Self(Client::new(Options {
-            trust: ca_pem.map_or_else(|| Ok(Trust::system()), trust_only)?,
+        let trust = ca_pem.map_or_else(|| Ok(Trust::system()), trust_only)?;
+        let client = Client::new(Options {
+            trust: trust.clone(),
             follow_redirects: true,
             total_timeout: Some(TIMEOUT),
             max_body_bytes: Some(MAX_BYTES),
             keep_alive: Some(KEEP_ALIVE),
             ..Options::default()
-        })))
+        });
+        Ok(Self(client, trust))
     }
 
     /// Posts `body` to the root of `endpoint`. A failure is [`Error::Untrusted`] or [`Error::Unreachable`].
@@ -49,6 +67,28 @@ impl Transport {
         let request = request.body(Bytes::copy_from_slice(body)).map_err(|error| unreachable(error.into()))?;
         let response = self.0.fetch(request).map_err(unreachable)?;
         Ok(Response { status: response.status().to_string(), body: response.into_body().into() })
+    }
+
+    /// Gets `path`, with the limits of a download. Follows no redirect, because a header carries a ticket.
+    pub fn get(&self, (endpoint, path): (&str, &str), headers: &[(&str, &str)]) -> Result<Download, Error> {
+        let client = Client::new(Options {
+            trust: self.1.clone(),
+            response_timeout: Some(TIMEOUT),
+            total_timeout: Some(DOWNLOAD_TIMEOUT),
+            max_body_bytes: Some(MAX_DOWNLOAD_BYTES),
+            ..Options::default()
+        });
+        let request = Request::get(format!("{endpoint}{path}"));
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, *value));
+        let request = request.body(Bytes::new()).map_err(|error| unreachable(endpoint, error.into()))?;
+        let response = client.send(request).map_err(|error| unreachable(endpoint, error))?;
+        let status = response.status().to_string();
+        let content_type = response.headers().get("content-type").and_then(|value| value.to_str().ok());
+        let is_binary = response.status().is_success() && content_type == Some("application/octet-stream");
+        let endpoint = endpoint.to_owned();
+        let chunks =
+            response.into_body().map(move |chunk| chunk.map(Vec::from).map_err(|error| unreachable(&endpoint, error)));
+        Ok(Download { status, is_binary, chunks: Box::new(chunks) })
     }
 
     /// Sends `chunks` as the body of a PUT request to `path`.

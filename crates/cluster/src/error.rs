@@ -44,6 +44,12 @@ pub enum Error {
         /// The rule that forbids it.
         why: cetcd_core::external::network::Forbidden,
     },
+    /// A member of a migration's source was to be removed before its owner asked for that. This is a bug.
+    #[error("internal error: member {id:x} belongs to the source, and the migration was not asked to finish")]
+    SourceMemberKept {
+        /// The member.
+        id: u64,
+    },
     /// The learner lags behind the leader, or did not start yet.
     #[error("member {id:x} is not in sync with the leader yet")]
     NotInSync {

@@ -4,6 +4,7 @@ use std::{slice, sync::Arc};
 
 use cetcd_core::{
     Instance, Status,
+    migration::{Goal, Migration},
     operation::{Operation, OperationKind},
 };
 
@@ -31,6 +32,13 @@ pub struct Compactor(Attached);
 
 /// Can only disarm one kind of alarm.
 pub struct Disarmer(Attached, AlarmKind);
+
+/// Can only add learners, promote and remove members, and transfer leadership. It removes no member of the source before
+/// the owner has asked to finish the migration.
+pub struct Migrator {
+    cluster: Attached,
+    protected: Vec<u64>,
+}
 
 /// The cluster that a grant is for.
 struct Attached {
@@ -61,6 +69,16 @@ impl Grants {
     /// Wraps `admin`. It cannot be taken out again.
     pub fn new(admin: Arc<dyn ClusterAdmin>) -> Self {
         Self(admin)
+    }
+
+    /// Returns the handle for the instance's migration, or `None` if it has no source to change.
+    pub fn for_migration(&self, instance: &Instance, status: &Status) -> Option<Migrator> {
+        let migration = Migration::with_source(instance, status).filter(|open| open.goal != Goal::Abandon)?;
+        let source = migration.progress(status)?.source.iter().map(|member| member.id);
+        Some(Migrator {
+            cluster: Attached { admin: Arc::clone(&self.0), cluster_id: migration.source.cluster_id },
+            protected: if migration.goal == Goal::Finish { Vec::new() } else { source.collect() },
+        })
     }
 
     /// Returns the handle for the instance's open request, or `None` if there is no such request.
@@ -100,5 +118,34 @@ impl Disarmer {
             self.0.admin.disarm(through, alarm).await?;
         }
         Ok(())
+    }
+}
+
+impl Migrator {
+    async fn first_of<'a>(&self, through: &'a [Target]) -> Result<&'a [Target]> {
+        Ok(slice::from_ref(self.cluster.first_of(through).await?.0))
+    }
+
+    /// Adds a learner at `peer_url`, unless the cluster has a member there.
+    pub async fn add_learner(&self, through: &[Target], peer_url: &str) -> Result<()> {
+        self.cluster.admin.add_member(self.first_of(through).await?, peer_url, true).await.map(drop)
+    }
+
+    /// See [`ClusterAdmin::promote_member`].
+    pub async fn promote(&self, through: &[Target], id: u64) -> Result<bool> {
+        self.cluster.admin.promote_member(self.first_of(through).await?, id).await
+    }
+
+    /// Removes a member.
+    pub async fn remove(&self, through: &[Target], id: u64) -> Result<()> {
+        if self.protected.contains(&id) {
+            return Err(Error::SourceMemberKept { id });
+        }
+        self.cluster.admin.remove_member(self.first_of(through).await?, id).await
+    }
+
+    /// Transfers leadership to the voter `to`.
+    pub async fn move_leader(&self, leader: &[Target], to: u64) -> Result<()> {
+        self.cluster.admin.move_leader(self.cluster.first_of(leader).await?.0, to).await
     }
 }

@@ -165,6 +165,11 @@ impl ClusterReader for ClusterClient {
         read.unwrap_or_else(|_| Err(too_slow(self.options.timeout))).map_err(|reason| not_serving(target, reason))
     }
 
+    async fn check_peer(&self, target: &Target) -> Result<()> {
+        let checked = tokio::time::timeout(self.options.timeout, crate::peer::check(target)).await;
+        checked.unwrap_or_else(|_| Err(too_slow(self.options.timeout))).map_err(|reason| not_serving(target, reason))
+    }
+
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>> {
         self.at_first(through, |member| async move { member.members().await }).await
     }

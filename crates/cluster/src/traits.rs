@@ -43,6 +43,9 @@ pub trait ClusterReader: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// Requests `/version` at a member's peer URL, with the target's certificate as a peer's.
+    async fn check_peer(&self, target: &Target) -> Result<(), Error>;
+
     /// The members of the cluster by rising ID, after a read that took a quorum.
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>, Error>;
 

@@ -6,9 +6,11 @@ mod hibernation;
 pub(crate) mod job;
 mod maintenance;
 mod members;
+mod migration;
 mod monitoring;
 mod objects;
 mod recovery;
+mod release;
 mod restore;
 mod staging;
 mod superseding;
@@ -24,6 +26,7 @@ use cetcd_core::{
     internet::advertised_urls,
     member::{MemberCertificates, MemberSpec, Start},
     membership,
+    migration::MigratingMember,
     observed::Observed,
     quarantine,
     reason::Fact,
@@ -159,6 +162,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::CheckRestored => restore::check(world, subject).await,
         Action::RecordHibernation { stage } => hibernation::record(world, subject, *stage).await,
         Action::ShutDownMembers { ordinals } => hibernation::shut_down(world, subject, ordinals).await,
+        Action::Migrate(step) => Box::pin(migration::take(world, subject, step)).await,
         Action::RemoveEndpoint => Ok(world.endpoints.remove(&instance.id).await?),
         Action::StopMembers { ordinals } => {
             let stop = |ordinal: &u32| world.members.stop(&instance.id, *ordinal, Stop::AtOnce);
@@ -178,6 +182,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::DropQuarantined { name } => Ok(world.members.drop_quarantined(&instance.id, name).await?),
         Action::ForceNewCluster { ordinal } => recovery::force(world, subject, *ordinal).await,
         Action::EndRecovery { forced } => recovery::end(world, subject, *forced).await,
+        Action::Release => release::release(world, subject).await,
         Action::Forget => forget(world, subject).await,
     }
 }
@@ -198,7 +203,8 @@ async fn issue_credentials(world: &World, subject: &Subject<'_>) -> Result<()> {
             None => (Some(stored.value.clone()), exists),
         },
     };
-    let all = certificates::complete(issuer, instance, status, present, now)?;
+    let mut all = certificates::complete(issuer, instance, status, present, now)?;
+    certificates::migration::add_source_trust(world, instance, status, &mut all).await?;
     let txn = txn.when(Compare::mod_revision(key.clone(), revision)).then(records::put_secret(
         &world.sealer,
         &key,
@@ -265,7 +271,7 @@ async fn until_it_serves_peers(world: &World, spec: &MemberSpec, mut ended: broa
     };
     tokio::select! {
         biased;
-        _ = world.admin.serves_peers(spec.peer, &spec.certificates, longest) => {}
+        _ = world.admin.serves_peers(spec.advertised_peer(), &spec.certificates, longest) => {}
         () = its_end => {}
     }
 }
@@ -306,6 +312,7 @@ fn member_spec(subject: &Subject<'_>, ordinal: u32, start: Start) -> Result<Memb
         initial_cluster,
         token: status.cluster_token.clone(),
         certificates: member_certificates(subject, ordinal)?,
+        migration: instance.spec.requests.migration.as_ref().map(|_| MigratingMember { exposed: record.exposed }),
     })
 }
 
@@ -332,16 +339,25 @@ pub(crate) async fn create_backup_policy(world: &World, instance: &Instance) -> 
     settled(world.store.txn(txn).await?.succeeded, "the backup policy")
 }
 
+/// Deletes the records of an instance that was deleted or is being released. A release keeps all data and all backups.
 pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
-    let id = &subject.instance.value.id;
+    let (id, spec) = (&subject.instance.value.id, &subject.instance.value.spec);
+    let is_released = spec.requests.releasing || subject.observed.released;
     // A snapshot or a restore test under way would run on after the deletion, and write beside backups that are gone.
     let _no_backup_work = world.slots.instance(id).await;
     world.backups.clear_restore_tests(id).await?;
-    monitoring::let_go(world, subject).await?;
+    // A store from before the release has no request, so its Prometheus drops the instance only with the record.
+    if !subject.observed.released {
+        monitoring::let_go(world, subject).await?;
+    }
     world.admin.forget(id);
-    world.members.forget(id).await?;
+    if is_released {
+        world.members.release(id).await?;
+    } else {
+        world.members.forget(id).await?;
+    }
     restore::release_replaced(world, subject).await?;
-    let (kept, left) = forget_snapshots(world, &subject.instance.value).await?;
+    let (kept, left) = forget_snapshots(world, id, spec.meta.delete_backups && !is_released).await?;
     restore::leave_outline(world, &subject.instance.value).await?;
     let mut txn = subject
         .unless_changed()
@@ -357,19 +373,23 @@ pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
         staging::remove_files(world, subject, &restore.id).await;
         txn = restore::release(world, restore, txn, |_| {}).await?;
     }
-    for key in place::reserved_keys(&subject.status.value) {
-        txn = txn.delete(key);
+    // Released processes keep their addresses, also while they are down. On Kubernetes, their Services do that.
+    if !(is_released && spec.hosting.is_process()) {
+        for key in place::reserved_keys(&subject.status.value) {
+            txn = txn.delete(key);
+        }
     }
     let now = world.clock.now();
     let mut ended = Vec::new();
     for Record { value: mut task, revision } in reading::open_tasks(world.store.as_ref(), id).await? {
         match task.kind {
-            TaskKind::DeleteInstance => {
+            TaskKind::DeleteInstance | TaskKind::ReleaseInstance => {
                 task.advance(task.steps.len(), now);
                 if let Some(last) = task.steps.last_mut() {
                     last.failure = left.clone().into();
                 }
             }
+            _ if is_released => task.fail(Fact::InstanceReleased, now),
             _ => task.fail(Fact::InstanceDeleted, now),
         }
         txn = txn.when(Compare::mod_revision(records::task_key(&task), revision)).then(records::put_task(&task));
@@ -387,8 +407,7 @@ pub(crate) async fn forget(world: &World, subject: &Subject<'_>) -> Result<()> {
 /// storage fails, the deletion continues: the remaining snapshots stay marked for the backup controller to retry.
 ///
 /// Returns whether any record stays, and a report of the snapshots that could not be removed.
-async fn forget_snapshots(world: &World, instance: &Instance) -> Result<(bool, Option<Fact>)> {
-    let (id, delete) = (&instance.id, instance.spec.meta.delete_backups);
+async fn forget_snapshots(world: &World, id: &InstanceId, delete: bool) -> Result<(bool, Option<Fact>)> {
     let snapshots = records::snapshots(world.store.as_ref(), id).await?;
     let is_taken = |snapshot: &Snapshot| snapshot.state == SnapshotState::Done;
     // By location. One failure there is enough, since each may take a timeout.

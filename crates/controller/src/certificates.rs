@@ -1,5 +1,6 @@
 //! Certificates of an instance: which, for what, with which names, and when they are renewed.
 
+pub(crate) mod migration;
 pub(crate) mod user_ca;
 
 use std::{
@@ -109,7 +110,8 @@ impl Issue for PkiIssuer {
         wanted = wanted.dns(&request.names.dns).ips(request.names.ips.iter().copied());
         wanted.common_name.clone_from(&request.common_name);
         let leaf = match (request.holder, key) {
-            (Holder::Client, _) => authority.issue_client(request.common_name.as_deref(), now, self.leaf_life)?,
+            (Holder::Client, Some(key)) => authority.renew_client(&wanted, key)?,
+            (Holder::Client, None) => authority.issue_client(request.common_name.as_deref(), now, self.leaf_life)?,
             (_, Some(key)) => authority.renew(&wanted, key)?,
             (Holder::Server(_), None) => authority.issue_server(&wanted)?,
             (Holder::Peer(_), None) => authority.issue_peer(&wanted)?,
@@ -414,7 +416,10 @@ fn peer_request(instance: &Instance, member: &MemberRecord) -> Request {
         common_name: Some(instance.id.member_name(member.ordinal)),
         names: Names {
             dns: BTreeSet::from(["localhost".to_owned()]),
-            ips: BTreeSet::from([member.peer.ip(), IpAddr::from([127, 0, 0, 1])]),
+            ips: [member.peer.ip(), IpAddr::from([127, 0, 0, 1])]
+                .into_iter()
+                .chain(member.exposed.map(|exposed| exposed.advertised.ip()))
+                .collect(),
         },
     }
 }

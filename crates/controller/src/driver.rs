@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 
 use self::{
     retention::Retention,
-    tasks::{AnyReconciler, BackingUp, Pace, Reconciling},
+    tasks::{AnyReconciler, BackingUp, Home, Pace, Reconciling},
 };
 use crate::{Metrics, Reconciler, World, backups::BackupController, external::ExternalReconciler};
 
@@ -147,11 +147,17 @@ impl Controller {
                     if stepped != Stepped::Continues {
                         self.metrics.forgot(&id);
                     }
+                    if stepped == Stepped::Done && self.is_staying(&id) {
+                        self.attend(&id, &mut reconcilers, &mut backup_controllers);
+                    }
                 }
                 () = &mut head_start, if backups_wait => {}
                 (id, stepped) = backup_controllers.next(), if !backups_wait => {
                     if stepped != Stepped::Continues {
                         self.world.backup_metrics.forgot(&id);
+                    }
+                    if stepped == Stepped::Done && self.is_staying(&id) {
+                        self.attend(&id, &mut reconcilers, &mut backup_controllers);
                     }
                 }
             }
@@ -177,6 +183,11 @@ impl Controller {
         }
     }
 
+    /// Whether the instance exists and is not being deleted. Its tasks then end only because its [`Home`] has changed.
+    fn is_staying(&self, id: &InstanceId) -> bool {
+        self.view.instance(id).is_some_and(|known| !known.value.spec.requests.deleting)
+    }
+
     /// Begins the work of an instance that has none.
     fn attend(&self, id: &InstanceId, reconcilers: &mut Reconcilers, backup_controllers: &mut BackupControllers) {
         if reconcilers.has(id) && backup_controllers.has(id) {
@@ -184,7 +195,8 @@ impl Controller {
         }
         let instance = self.view.instance(id);
         let is_there = instance.is_some();
-        let is_external = instance.as_ref().is_some_and(|known| !known.value.spec.hosting.is_hosted());
+        let home = instance.as_ref().map(|known| Home::of(&known.value));
+        let is_external = home.as_ref().is_some_and(|home| !home.is_hosted);
         let Some(world) =
             instance.map_or_else(|| Some(Arc::clone(&self.world)), |known| self.world.shared_with(&known.value))
         else {
@@ -195,6 +207,7 @@ impl Controller {
         if is_there {
             let (world, pace, metrics, id) =
                 (Arc::clone(&world), Arc::clone(&pace), Arc::clone(&self.metrics), id.clone());
+            let home = home.clone();
             reconcilers.add(id.clone(), move |_| {
                 let (world, metrics, view) = (Arc::clone(&world), Metrics::clone(&metrics), Arc::clone(&pace.view));
                 let reconciler = if is_external {
@@ -202,7 +215,7 @@ impl Controller {
                 } else {
                     AnyReconciler::Hosted(Box::new(Reconciler::new(world, metrics, id.clone()).with_view(view)))
                 };
-                Reconciling { reconciler, pace: Arc::clone(&pace) }
+                Reconciling { reconciler, home: home.clone(), pace: Arc::clone(&pace) }
             });
         }
         // The backups of a deleted instance are still checked, and removed on request.
@@ -210,6 +223,7 @@ impl Controller {
             let id = id.clone();
             backup_controllers.add(id.clone(), move |woken| BackingUp {
                 controller: BackupController::new(Arc::clone(&world), id.clone()).woken_by(woken),
+                home: home.clone(),
                 leadership: Arc::clone(&world.leadership),
                 pace: Arc::clone(&pace),
             });

@@ -105,10 +105,9 @@ impl Jobs {
     /// Holds new snapshots back while a defragmentation is about to start.
     pub fn hold_snapshots(&mut self, world: &World, instance: &Instance, status: &Status, decision: &Decision) {
         let now = world.clock.now();
-        let is_replaced = instance.spec.requests.deleting || status.restore_under_way(instance).is_some();
         if decision.awaits_snapshot() || decision.prepares_defragmentation() {
             self.hold.request(&world.slots, &instance.id, now);
-        } else if is_replaced || decision.step == Step::Converged {
+        } else if ends_hold(instance, status) || decision.step == Step::Converged {
             self.hold.release();
         }
     }
@@ -182,6 +181,11 @@ impl Jobs {
     }
 }
 
+/// A deletion, a release and a restore wait for a pending snapshot, so that snapshot must not wait for the hold.
+fn ends_hold(instance: &Instance, status: &Status) -> bool {
+    instance.spec.requests.is_leaving() || status.restore_under_way(instance).is_some()
+}
+
 /// The subject as it was when a job started.
 struct OwnedSubject {
     instance: Record<Instance>,
@@ -205,5 +209,27 @@ impl OwnedSubject {
     fn borrowed(&self) -> Subject<'_> {
         let Self { instance, status, observed, certificates, issued } = self;
         Subject { instance, status, observed, certificates: certificates.as_ref(), issued: issued.as_ref() }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use cetcd_core::{EtcdVersion, InstanceId, instance::Spec};
+
+    use super::*;
+
+    #[test]
+    fn release_ends_the_hold_on_snapshots() {
+        let mut instance = Instance {
+            id: InstanceId::parse("etcd-abcd1234").expect("well formed"),
+            account: String::new(),
+            region: String::new(),
+            created_at: Timestamp::UNIX_EPOCH,
+            generation: 1,
+            spec: Spec::new(EtcdVersion::new(3, 5, 21)),
+        };
+        assert!(!ends_hold(&instance, &Status::default()));
+        instance.spec.requests.releasing = true;
+        assert!(ends_hold(&instance, &Status::default()));
     }
 }

@@ -3,6 +3,7 @@
 mod ends;
 mod hashes;
 mod member;
+mod source;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
 
@@ -111,7 +112,9 @@ pub(crate) async fn observe(
     let complete = certificates
         .as_ref()
         .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
-    let through = through(instance, status, &members, certificates.as_deref());
+    let mut through = through(instance, status, &members, certificates.as_deref());
+    let (source, of_source) = Box::pin(source::observe(world, instance, status, &members)).await;
+    through.extend(of_source);
     let Cluster { membership, alarms, revision, refused } =
         ends.unless_one_comes(observe_cluster(world, instance, &through)).await?;
     memory.gave_way = 0;
@@ -167,7 +170,9 @@ pub(crate) async fn observe(
         backup_policy,
         identities,
         survivor_states,
+        released: seen.released,
         quarantine: seen.quarantine,
+        source,
     })
 }
 

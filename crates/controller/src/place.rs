@@ -4,6 +4,8 @@ use std::{collections::BTreeSet, net::SocketAddr};
 
 use cetcd_core::{
     Instance, Status,
+    instance::Internet,
+    migration::{Exposed, Migration},
     slots::{free_ordinals, slots},
     status::MemberRecord,
 };
@@ -40,7 +42,15 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
         {
             run.version = replaced.run.version.clone();
         }
-        next.members.push(MemberRecord::placed(ordinal, subnet.to_owned(), zone, run, [found.client, found.peer]));
+        let mut record = MemberRecord::placed(ordinal, subnet.to_owned(), zone, run, [found.client, found.peer]);
+        if let Some(address) = Migration::with_source(instance, status).and_then(|open| open.peer_address) {
+            let listen =
+                world.endpoints.place_public(&Internet { allowed: vec![address.into()] }, &taken).await?.listen;
+            taken.insert(listen);
+            reserved.push(listen);
+            record.exposed = Some(Exposed { listen, advertised: SocketAddr::new(address, listen.port()) });
+        }
+        next.members.push(record);
         if world.objects.is_some() {
             // A claim that terminates, or a pod on a lost node, must not meet its successor.
             next.next_ordinal = Some(ordinal + 1);
@@ -101,7 +111,7 @@ pub(crate) fn reserved_keys(status: &Status) -> Vec<String> {
         status
             .members
             .iter()
-            .flat_map(|m| [m.client, m.peer])
+            .flat_map(MemberRecord::addresses)
             .chain(status.endpoint)
             .chain(status.public.as_ref().map(|p| p.listen)),
     )

@@ -6,6 +6,7 @@ use cetcd_core::{
     Instance, InstanceId, Status,
     action::Action,
     health,
+    migration::{self, Migration},
     observed::Observed,
     plan::{Decision, Inputs, Step, decide},
     reason::{Fact, Reason},
@@ -133,16 +134,24 @@ impl Reconciler {
     /// Observes, plans, records, and does the one action that was planned.
     pub async fn reconcile(&mut self) -> Result<Reconciled> {
         let Some((instance, status)) = self.reading.instance().await? else { return Ok(Reconciled::Gone) };
+        if !instance.value.spec.hosting.is_hosted() {
+            // A migration was aborted.
+            return Ok(Reconciled::Gone);
+        }
         let began = self.world.clock.now();
         let boot = self.world.clock.boot();
         let mut status = status
             .unwrap_or_else(|| Record { value: Status { clock: boot.clone(), ..Status::default() }, revision: 0 });
         self.refresh.read(&status.value);
+        if let Some(value) = migration::begun(&instance.value, &status.value) {
+            self.world.store.txn(rewritten(&instance, &Record { value, revision: status.revision })).await?;
+            return Ok(Reconciled::Acted);
+        }
         let watched_until = self.watched_until.replace(began);
         let was_set = boot.is_some_and(|boot| status.value.keep_time(boot, began));
         // Where it cannot be recorded, what is decided now goes by it all the same.
         if (status.value.leave_out_unwatched(watched_until, began) || was_set)
-            && self.world.store.txn(kept_time(&instance, &status)).await.is_ok()
+            && self.world.store.txn(rewritten(&instance, &status)).await.is_ok()
         {
             return Ok(Reconciled::Acted);
         }
@@ -264,6 +273,9 @@ impl Reconciler {
     ) -> Result<Reconciled> {
         let Planned { action, rule, because, .. } = &planned;
         self.about = format!("{rule}: {action:?}, since {because}");
+        if Migration::with_source(&instance.value, &status.value).is_some_and(|open| !open.allows(action)) {
+            return Err(Error::NotGranted { action: action.name() });
+        }
         // They are kept by no one between two actions: of thousands of instances they would be most of the memory.
         let issued = records::certificates(self.world.store.as_ref(), &self.world.sealer, &self.id).await?;
         let subject = Subject {
@@ -315,7 +327,7 @@ impl Reconciler {
             self.memory.forget_auth();
         }
         match outcome {
-            Ok(()) if action == Action::Forget => Ok(Reconciled::Gone),
+            Ok(()) if matches!(action, Action::Forget | Action::Release) => Ok(Reconciled::Gone),
             Ok(()) => Ok(Reconciled::Acted),
             Err(error) if error.is_race() => Ok(Reconciled::Acted),
             Err(error) if error.is_too_early() => Ok(Reconciled::Waiting),
@@ -324,8 +336,8 @@ impl Reconciler {
     }
 }
 
-/// Writes nothing but the times, unless the instance or its status was changed meanwhile.
-fn kept_time(instance: &Record<Instance>, status: &Record<Status>) -> Txn {
+/// Writes the status without events or tasks, unless the instance or its status was changed meanwhile.
+fn rewritten(instance: &Record<Instance>, status: &Record<Status>) -> Txn {
     let id = &instance.value.id;
     Txn::new()
         .when(Compare::mod_revision(records::instance_key(id), instance.revision))

@@ -7,7 +7,7 @@ use cetcd_core::{
     certificates::Handover,
     condition::{self, ConditionKind},
     event::{self, Event},
-    health, hibernation, membership,
+    health, hibernation, membership, migration,
     objects::{self, ObjectsStatus},
     plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
     progress, quarantine,
@@ -177,6 +177,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if next.quorum.recovery().is_none() {
         next.quorum = recovery::assess(&next, observed, now).into();
     }
+    migration::note(&mut next, &findings.inputs);
     if findings.inputs.pause().is_some() {
         next.restart_timeouts();
     }

@@ -4,8 +4,8 @@
 use std::net::SocketAddr;
 
 use crate::{
-    EtcdVersion, certificates::Handover, hibernation::Stage, internet::PublicRoute, objects::NewAddress,
-    reason::Reason, recovery::Survivor,
+    EtcdVersion, certificates::Handover, hibernation::Stage, internet::PublicRoute, migration::MigrationStep,
+    objects::NewAddress, reason::Reason, recovery::Survivor,
 };
 
 /// One thing to do.
@@ -224,6 +224,8 @@ pub enum Action {
         /// Members that are running.
         ordinals: Vec<u32>,
     },
+    /// Take one step of a migration.
+    Migrate(MigrationStep),
     /// Close the endpoint.
     RemoveEndpoint,
     /// End the processes of those members at once, without regard to what they hold: they are in no cluster
@@ -270,6 +272,8 @@ pub enum Action {
         /// Whether it came to that; else a quorum came back by itself, or the member lost its data before.
         forced: bool,
     },
+    /// Mark the members as released, then delete the instance's records. Nothing is stopped, and no data is removed.
+    Release,
     /// Delete every record and secret of the instance, free its addresses and end its tasks, in one transaction.
     Forget,
 }
@@ -359,6 +363,7 @@ impl Action {
             Self::TakeFinalBackup => "take_final_backup",
             Self::RecordHibernation { .. } => "record_hibernation",
             Self::ShutDownMembers { .. } => "shut_down_members",
+            Self::Migrate(step) => step.name(),
             Self::RemoveEndpoint => "remove_endpoint",
             Self::StopMembers { .. } => "stop_members",
             Self::RemoveMembers { .. } => "remove_members",
@@ -369,6 +374,7 @@ impl Action {
             Self::DropQuarantined { .. } => "drop_quarantined",
             Self::ForceNewCluster { .. } => "force_new_cluster",
             Self::EndRecovery { .. } => "end_recovery",
+            Self::Release => "release",
             Self::Forget => "forget",
         }
     }

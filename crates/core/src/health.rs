@@ -56,7 +56,7 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         }
         None => Reason::from(Fact::VotersServe { serving: healthy, voters }).and(story_of_quorum(status)),
     };
-    vec![
+    let found = vec![
         unless(
             ConditionKind::DiskWithinLimit,
             large
@@ -79,7 +79,8 @@ pub fn conditions(inputs: &Inputs<'_>) -> Vec<Found> {
         public_address(inputs),
         certificates(inputs),
         unless(ConditionKind::LeaseRuns, lease(inputs)),
-    ]
+    ];
+    crate::migration::health::adjust(inputs, found)
 }
 
 /// Reports members that were removed and have no successor yet. Members that a pending resize will add are not missing.

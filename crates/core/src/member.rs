@@ -4,7 +4,7 @@ use std::{fmt, net::SocketAddr, path::PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-use crate::{InstanceId, instance::RunConfig};
+use crate::{InstanceId, instance::RunConfig, migration::MigratingMember};
 
 /// What a member is to be started with.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,9 @@ pub struct MemberSpec {
     pub token: String,
     /// Its certificates.
     pub certificates: MemberCertificates,
+    /// Set while the member may share its cluster with the source of a migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<MigratingMember>,
 }
 
 /// `initial-cluster-state`.
@@ -81,6 +84,10 @@ pub struct MemberCertificates {
     pub server: KeyPair,
     /// Shown to peers.
     pub peer: KeyPair,
+    /// A second certificate for the key of `peer`, without names or addresses, for the connections that the member opens.
+    /// Empty except during a migration.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub peer_client: String,
     /// The revoked certificates of clients, a CRL in DER. It never has no bytes where clients are asked for certificates: etcd
     /// would refuse every client.
     pub revoked: Vec<u8>,
@@ -116,7 +123,19 @@ pub struct MemberPaths {
     pub revoked: PathBuf,
 }
 
+impl MemberPaths {
+    /// The file of [`MemberCertificates::peer_client`].
+    pub fn peer_client_cert(&self) -> PathBuf {
+        self.peer_cert.with_file_name("peer-client.crt")
+    }
+}
+
 impl MemberSpec {
+    /// The address in its peer URL.
+    pub fn advertised_peer(&self) -> SocketAddr {
+        self.migration.and_then(|migrating| migrating.exposed).map_or(self.peer, |exposed| exposed.advertised)
+    }
+
     /// The member's name.
     pub fn name(&self) -> String {
         self.instance.member_name(self.ordinal)

@@ -7,6 +7,7 @@ use crate::{
     cancel::spec_without,
     clock::is_over,
     condition::{self, ConditionKind},
+    migration::Migration,
     plan::restore::{awaits_backup, would_back_up},
     reason::Fact,
     recovery::QuorumState,
@@ -25,6 +26,8 @@ pub enum NextStep {
     ReadLogs,
     /// Change the quota or policy by which Kubernetes refuses a member's pod.
     AdmitPod,
+    /// Look at both sides of the open migration.
+    ReadMigration,
     /// Renew the prepaid period.
     Renew,
     /// End the pause.
@@ -97,6 +100,10 @@ impl Situation<'_> {
 
     fn remedy(&self) -> Option<NextStep> {
         let Self { instance, status, task, .. } = *self;
+        // The source may be serving where cetcd cannot see it, so neither a recovery nor a restore is suggested.
+        if Migration::with_source(instance, status).is_some() {
+            return Some(NextStep::ReadMigration);
+        }
         if let Some(halt) = status.halted(instance) {
             return Some(if halt.lacks == Lack::Data { self.without_data() } else { NextStep::Delete });
         }
@@ -187,6 +194,7 @@ impl NextStep {
         match self {
             Self::SupplyPassword
             | Self::AdmitPod
+            | Self::ReadMigration
             | Self::Restore
             | Self::RestoreWithoutBackup { .. }
             | Self::Unprotect
@@ -206,6 +214,7 @@ impl NextStep {
             Self::Wait => format!("cetcd tasks {id}"),
             Self::ReadLogs => format!("cetcd logs {id}"),
             Self::AdmitPod => format!("cetcd events {id}"),
+            Self::ReadMigration => format!("cetcd migrate status {id}"),
             Self::Renew => format!("cetcd renew {id} --months 1"),
             Self::Resume => format!("cetcd resume {id}"),
             Self::SupplyPassword => format!("cetcd auth password {id}"),
@@ -240,6 +249,10 @@ impl NextStep {
             Self::AdmitPod => [
                 "Kubernetes refuses to create a member's pod or claim. COMMAND shows its reason. Raise the ResourceQuota, or change the LimitRange or policy that the reason names. cetcd then continues by itself.",
                 "Kubernetes 拒绝创建某个成员的 Pod 或 PVC，可用 COMMAND 查看原因。请提高 ResourceQuota，或修改原因中提到的 LimitRange 或策略，之后 cetcd 会自动继续。",
+            ],
+            Self::ReadMigration => [
+                "A migration is open. cetcd restarts the hosted members, but not those of the source. COMMAND shows both sides and the ways to continue.",
+                "迁移尚未结束。cetcd 会重启托管成员，但不会重启源集群的成员。可用 COMMAND 查看双方的状态和后续操作。",
             ],
             Self::Renew => [
                 "The prepaid period has expired, so changes are refused. Run COMMAND first.",

@@ -12,6 +12,7 @@ use crate::{
     job::Job,
     liveness::Liveness,
     membership::Identity,
+    migration::ObservedSource,
     objects::ObservedObjects,
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
@@ -66,6 +67,8 @@ pub struct Observed {
     pub identities: Vec<(u32, Identity)>,
     /// What members say of themselves while none serves, by ordinal; asked for only then.
     pub survivor_states: Vec<SurvivorState>,
+    /// Whether the runtime has marked the members as released.
+    pub released: bool,
     /// Data of its members that nothing starts from any more.
     pub quarantine: QuarantineFolder,
     /// What an orchestrator has otherwise than the instance needs it.
@@ -74,6 +77,8 @@ pub struct Observed {
     pub draining: Vec<u32>,
     /// Deleted claims, changed addresses and the size of volumes.
     pub objects: ObservedObjects,
+    /// The source of a migration.
+    pub source: ObservedSource,
 }
 
 /// Objects of an orchestrator that are missing, differ, or are not needed any more.

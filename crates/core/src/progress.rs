@@ -103,10 +103,14 @@ pub fn phase(instance: &Instance, status: Option<&Status>, changing: Option<Task
                 TaskKind::ModifyConfiguration
                 | TaskKind::ModifyAttribute
                 | TaskKind::RotateCredentials
+                | TaskKind::ReleaseInstance
                 | TaskKind::EnableInternet
                 | TaskKind::DisableInternet
                 | TaskKind::HibernateInstance
-                | TaskKind::WakeInstance,
+                | TaskKind::WakeInstance
+                | TaskKind::StartMigration
+                | TaskKind::FinishMigration
+                | TaskKind::AbortMigration,
             ),
             _,
         ) => Phase::Updating,
@@ -147,6 +151,8 @@ fn without_task(instance: &Instance, status: &Status) -> Phase {
         Phase::Abnormal
     } else if status.observed_generation < instance.generation || status.rotation.settled != status.rotation.trust {
         // The end of an overlap of two CAs comes by itself, and restarts members.
+        Phase::Updating
+    } else if instance.spec.requests.migration.is_some() && holds(ConditionKind::MembersHealthy) {
         Phase::Updating
     } else if holds(ConditionKind::MembersHealthy) && holds(reachable) {
         Phase::Running

@@ -26,6 +26,7 @@ use crate::{
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
     membership::{Identity, Stranger},
+    migration::{Exposed, MigrationStatus},
     objects::ObjectsStatus,
     operation::OperationProgress,
     quarantine::Quarantined,
@@ -64,6 +65,9 @@ pub struct Status {
     /// The members of an external cluster. They are never in `members`, so no action on hosted members can address them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<ExternalStatus>,
+    /// The latest migration from an attached cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<MigrationStatus>,
     /// No new member has a lower ordinal. It is raised where something of a member that left may remain under its name.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub next_ordinal: Option<u32>,
@@ -233,6 +237,9 @@ pub struct MemberRecord {
     /// The Kubernetes node that it was last seen on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub node: Option<String>,
+    /// During a migration: the address at which the source reaches it, if that is not `peer`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub exposed: Option<Exposed>,
 }
 
 /// How often data was abandoned and made anew.
@@ -367,12 +374,23 @@ impl MemberRecord {
             metrics_socket: true,
             retired: false,
             node: None,
+            exposed: None,
         }
     }
 
     /// Where its peers are to reach it.
     pub fn peer_url(&self) -> String {
+        format!("https://{}", self.exposed.map_or(self.peer, |exposed| exposed.advertised))
+    }
+
+    /// Its peer URL outside a migration.
+    pub fn own_peer_url(&self) -> String {
         format!("https://{}", self.peer)
+    }
+
+    /// The addresses that are reserved for it.
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> + use<> {
+        [self.client, self.peer].into_iter().chain(self.exposed.map(|exposed| exposed.listen))
     }
 
     /// Whether that is the only one of `urls`: what the cluster's list should say of it.
@@ -382,7 +400,8 @@ impl MemberRecord {
 
     /// Whether that is `url`.
     pub fn is_at(&self, url: &str) -> bool {
-        url.strip_prefix("https://").and_then(|address| address.parse().ok()) == Some(self.peer)
+        let address: Option<SocketAddr> = url.strip_prefix("https://").and_then(|address| address.parse().ok());
+        address == Some(self.peer) || self.exposed.is_some_and(|exposed| address == Some(exposed.advertised))
     }
 }
 

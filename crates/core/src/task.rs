@@ -49,6 +49,8 @@ pub enum TaskKind {
     CreateInstance,
     /// DeleteEtcdInstance.
     DeleteInstance,
+    /// ReleaseEtcdInstance.
+    ReleaseInstance,
     /// ResizeEtcdInstance.
     ResizeInstance,
     /// UpgradeEtcdInstance.
@@ -73,6 +75,12 @@ pub enum TaskKind {
     HibernateInstance,
     /// WakeEtcdInstance.
     WakeInstance,
+    /// StartEtcdMigration.
+    StartMigration,
+    /// FinishEtcdMigration.
+    FinishMigration,
+    /// AbortEtcdMigration.
+    AbortMigration,
 }
 
 impl TaskKind {
@@ -81,6 +89,7 @@ impl TaskKind {
         match self {
             Self::CreateInstance => "create_instance",
             Self::DeleteInstance => "delete_instance",
+            Self::ReleaseInstance => "release_instance",
             Self::ResizeInstance => "resize_instance",
             Self::UpgradeInstance => "upgrade_instance",
             Self::ModifyConfiguration => "modify_configuration",
@@ -93,6 +102,9 @@ impl TaskKind {
             Self::DisableInternet => "disable_internet",
             Self::HibernateInstance => "hibernate_instance",
             Self::WakeInstance => "wake_instance",
+            Self::StartMigration => "start_migration",
+            Self::FinishMigration => "finish_migration",
+            Self::AbortMigration => "abort_migration",
         }
     }
 
@@ -129,10 +141,14 @@ impl TaskKind {
             | Self::WakeInstance => true,
             Self::CreateInstance
             | Self::DeleteInstance
+            | Self::ReleaseInstance
             | Self::RecoverInstance
             | Self::RestoreRemoteSnapshot
             | Self::CreateSnapshot
-            | Self::RotateCredentials => false,
+            | Self::RotateCredentials
+            | Self::StartMigration
+            | Self::FinishMigration
+            | Self::AbortMigration => false,
         }
     }
 
@@ -153,6 +169,7 @@ impl TaskKind {
             Self::RecoverInstance => &[StepName::RecoverEtcd, StepName::ResizeEtcd],
             Self::RotateCredentials => &[StepName::TrustAuthority, StepName::IssueCredentials, StepName::UpdateEtcd],
             Self::DeleteInstance => &[StepName::StopEtcd, StepName::RemoveData, StepName::CleanEnv],
+            Self::ReleaseInstance => &[StepName::CleanEnv],
             Self::RestoreRemoteSnapshot => &[
                 StepName::PrepareEnv,
                 StepName::InstallSuit,
@@ -166,6 +183,8 @@ impl TaskKind {
             Self::DisableInternet => &[StepName::CloseInternet, StepName::UpdateCertificates],
             Self::HibernateInstance => &[StepName::BackupEtcd, StepName::StopEtcd],
             Self::WakeInstance => &[StepName::CreateEtcd, StepName::OpenEndpoint],
+            Self::StartMigration => &[StepName::PrepareEnv, StepName::InstallSuit, StepName::ResizeEtcd],
+            Self::FinishMigration | Self::AbortMigration => &[StepName::ResizeEtcd],
         }
     }
 }

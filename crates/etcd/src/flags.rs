@@ -28,9 +28,13 @@ pub fn pod_arguments(spec: &MemberSpec, paths: &MemberPaths) -> Vec<String> {
     let listen = [spec.client.port(), spec.peer.port()].map(any);
     let mut flags = listening_at(listen, &url(false, any(METRICS_PORT)), spec, paths);
     // A peer connects from the address of its pod, which is in no certificate. The CA of peers issues to them alone.
-    let prefix = if spec.run.version.at_least(3, 6) { "" } else { "experimental-" };
-    flags.set(&format!("{prefix}peer-skip-client-san-verification"), true);
+    skip_peer_address_check(&mut flags, &spec.run.version);
     flags.0
+}
+
+fn skip_peer_address_check(flags: &mut Flags, version: &EtcdVersion) {
+    let prefix = if version.at_least(3, 6) { "" } else { "experimental-" };
+    flags.set(&format!("{prefix}peer-skip-client-san-verification"), true);
 }
 
 fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberSpec, paths: &MemberPaths) -> Flags {
@@ -40,10 +44,13 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
 
     let advertised =
         if spec.advertised.is_empty() { url(spec.run.security.https, spec.client) } else { spec.advertised.join(",") };
-    let peer = url(true, spec.peer);
+    let peer = url(true, spec.advertised_peer());
+    let exposed = spec.migration.and_then(|migrating| migrating.exposed);
+    let listeners = std::iter::once(peers).chain(exposed.map(|exposed| exposed.listen));
+    let listeners: Vec<String> = listeners.map(|address| url(true, address)).collect();
     flags.set("listen-client-urls", url(spec.run.security.https, clients));
     flags.set("advertise-client-urls", advertised);
-    flags.set("listen-peer-urls", url(true, peers));
+    flags.set("listen-peer-urls", listeners.join(","));
     flags.set("initial-advertise-peer-urls", &peer);
     flags.set("initial-cluster", &spec.initial_cluster);
     flags.set("initial-cluster-token", &spec.token);
@@ -68,6 +75,14 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     flags.set("peer-key-file", paths.peer_key.display());
     flags.set("peer-client-cert-auth", true);
     flags.set("peer-trusted-ca-file", paths.peer_ca.display());
+    if !spec.certificates.peer_client.is_empty() && spec.run.version.at_least(3, 5) {
+        flags.set("peer-client-cert-file", paths.peer_client_cert().display());
+        flags.set("peer-client-key-file", paths.peer_key.display());
+    }
+    if exposed.is_some() {
+        // The source's members may connect through NAT, or from addresses that are not in their certificates.
+        skip_peer_address_check(&mut flags, &spec.run.version);
+    }
 
     if let Some(compaction) = &spec.run.auto_compaction {
         flags.set("auto-compaction-mode", compaction.mode.as_str());
@@ -77,12 +92,13 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     for (flag, value) in spec.run.tuning.flags() {
         flags.set(flag, value);
     }
-    for_version(&mut flags, &spec.run);
+    for_version(&mut flags, &spec.run, spec.migration.is_some());
     flags
 }
 
-/// What differs between versions.
-fn for_version(flags: &mut Flags, run: &RunConfig) {
+/// What differs between versions. During a migration, a hosted leader must not write lease checkpoints or raise alarms
+/// that the source's own leader would not.
+fn for_version(flags: &mut Flags, run: &RunConfig, is_migrating: bool) {
     let version = &run.version;
     // Logs go to stderr, which the runtime writes to a file: by default etcd picks the system's journal
     // wherever its parent is process 1, as in a container.
@@ -101,9 +117,10 @@ fn for_version(flags: &mut Flags, run: &RunConfig) {
         // The default of 3.5: a member that was cut off does not depose a healthy leader on its return.
         flags.set("pre-vote", true);
     }
-    let checkpoints_leases = run.tuning.checkpoints_leases(version);
+    let checkpoints_leases = run.tuning.checkpoints_leases(version) && !is_migrating;
     if version.at_least(3, 6) {
-        let mut gates = vec!["CompactHashCheck=true", "InitialCorruptCheck=true"];
+        let mut gates = Vec::from_iter((!is_migrating).then_some("CompactHashCheck=true"));
+        gates.push("InitialCorruptCheck=true");
         gates.extend(checkpoints_leases.then_some("LeaseCheckpoint=true"));
         // Checkpoints are always persisted once every member runs 3.6. The gate covers the upgrade from 3.5.
         gates.extend((checkpoints_leases && !version.at_least(3, 7)).then_some("LeaseCheckpointPersist=true"));
@@ -118,7 +135,7 @@ fn for_version(flags: &mut Flags, run: &RunConfig) {
         if *version >= EtcdVersion::new(3, 4, 4) {
             flags.set("experimental-initial-corrupt-check", true);
         }
-        if has_compact_hash_check(version) {
+        if has_compact_hash_check(version) && !is_migrating {
             flags.set("experimental-compact-hash-check-enabled", true);
         }
     }
@@ -175,6 +192,7 @@ mod tests {
             start: Start::Existing,
             initial_cluster: "etcd-abcd1234-etcd-2=https://127.1.0.5:2380".to_owned(),
             token: "a-token".to_owned(),
+            migration: None,
             certificates: MemberCertificates { revoked: NOTHING_REVOKED.to_vec(), ..MemberCertificates::default() },
         }
     }
@@ -199,6 +217,22 @@ mod tests {
         let all = versions.iter().flat_map(|version| command_arguments(&spec(version), &paths()));
         let bytes = all.flat_map(|argument| [argument.into_bytes(), vec![0]].concat());
         bytes.fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x0100_0000_01b3))
+    }
+
+    #[test]
+    fn migrating_member_listens_twice_and_starts_no_cluster_wide_work() {
+        use cetcd_core::migration::{Exposed, MigratingMember};
+        let exposed =
+            Exposed { listen: "0.0.0.0:32000".parse().unwrap(), advertised: "10.0.0.5:32000".parse().unwrap() };
+        for version in ["v3.4.40", "v3.5.30", "v3.6.5"] {
+            let mut spec = MemberSpec { migration: Some(MigratingMember { exposed: Some(exposed) }), ..spec(version) };
+            spec.certificates.peer_client = "certificate".to_owned();
+            let line = command_arguments(&spec, &paths()).join(" ");
+            assert!(line.contains("--listen-peer-urls=https://127.1.0.5:2380,https://0.0.0.0:32000 "), "{line}");
+            assert!(line.contains("--initial-advertise-peer-urls=https://10.0.0.5:32000 "), "{line}");
+            assert_eq!(line.contains("--peer-client-cert-file=/m/peer-client.crt"), version != "v3.4.40");
+            assert!(!line.to_lowercase().contains("checkpoint") && !line.to_lowercase().contains("hash"), "{line}");
+        }
     }
 
     #[test]

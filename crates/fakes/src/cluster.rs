@@ -132,6 +132,10 @@ impl ClusterReader for FakeCluster {
         self.0.metrics(target).await
     }
 
+    async fn check_peer(&self, target: &Target) -> Result<()> {
+        Err(no_response(slice::from_ref(target)))
+    }
+
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>> {
         self.0.members(through)
     }

@@ -16,6 +16,7 @@ mod budget;
 mod cloud_host;
 mod common;
 mod console;
+mod download;
 mod entrance;
 mod error;
 mod exposition;

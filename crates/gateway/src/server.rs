@@ -28,7 +28,7 @@ use tower::ServiceExt;
 
 use crate::entrance::Entrance;
 use crate::metrics::Held;
-use crate::{Error, Gateway, console, ops, streams, upload};
+use crate::{Error, Gateway, console, download, ops, streams, upload};
 
 type Answer = Response<Either<Full<Bytes>, axum::body::Body>>;
 
@@ -148,6 +148,10 @@ impl<S: Dispatch> Gateway<S> {
         }
         if upload::is_upload(&request) {
             return Box::pin(self.upload(request, source)).await.map(Either::Left);
+        }
+        if download::is_download(&request) {
+            let (parts, _) = request.into_parts();
+            return Box::pin(self.download(parts, source, busy)).await.map(Either::Right);
         }
         if let Some(response) = console::answer(request.method(), request.uri(), request.headers(), path) {
             return response.map(Either::Left);

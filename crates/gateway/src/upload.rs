@@ -35,7 +35,7 @@ const ANONYMOUS_DRAIN: Duration = Duration::from_secs(2);
 /// The imports of a gateway whose dispatcher is `S`.
 pub(crate) struct Uploads<S> {
     imports: Arc<Imports>,
-    service: fn(&S) -> &Service,
+    pub(crate) service: fn(&S) -> &Service,
 }
 
 pub(crate) fn is_upload<B>(request: &Request<B>) -> bool {

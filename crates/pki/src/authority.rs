@@ -245,6 +245,11 @@ impl Authority {
         self.issue(&request, None, vec![ExtendedKeyUsagePurpose::ClientAuth])
     }
 
+    /// A client certificate for an existing private key (PKCS#8).
+    pub fn renew_client(&self, request: &LeafRequest, key_pem: &str) -> Result<Leaf> {
+        self.issue(request, Some(key_pem), vec![ExtendedKeyUsagePurpose::ClientAuth])
+    }
+
     /// The list, in DER, of certificates that are revoked from `now` on, by their serial numbers as [`Info::serial`] writes them.
     /// `number` is that of the list: greater than the one before.
     pub fn revoke(&self, serials: &[String], number: u64, now: Timestamp) -> Result<Vec<u8>> {

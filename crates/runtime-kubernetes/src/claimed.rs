@@ -9,9 +9,10 @@ use crate::{
     Options,
     cluster::Cluster,
     object::{DATA, INSTANCE, Kind, MEMBER_DATA},
+    release::RELEASED,
 };
 
-/// The instances that have volume claims, each as `NAMESPACE/ID`.
+/// The instances that have volume claims, each as `NAMESPACE/ID`. Released instances are left out.
 #[derive(Debug, Default)]
 pub struct Claimed {
     /// Instances with any claim, including a quarantined or terminating one.
@@ -26,8 +27,9 @@ impl Claimed {
         let stop = CancellationToken::new();
         let _stop_watches = stop.clone().drop_guard();
         let (cluster, mut found) = (Cluster::open(options, &stop).await?, Self::default());
+        let not_released = format!("{INSTANCE},!{RELEASED}");
         for namespace in &options.namespaces {
-            for claim in cluster.list(Kind::PersistentVolumeClaim, namespace, INSTANCE).await? {
+            for claim in cluster.list(Kind::PersistentVolumeClaim, namespace, &not_released).await? {
                 let instance = format!("{namespace}/{}", claim.label(INSTANCE));
                 if claim.label(DATA) == MEMBER_DATA && !claim.is_terminating() {
                     found.in_use.insert(instance.clone());

@@ -25,6 +25,7 @@ mod members;
 #[cfg(feature = "testing")]
 pub mod model;
 mod object;
+mod release;
 pub mod resource;
 mod runtime;
 mod software;

@@ -223,8 +223,10 @@ impl Manifests<'_> {
             .clone()
             .filter(|_| self.options.labelled_clients && !is_public)
             .map(|control| vec![control, pods(PROXY), labelled]);
+        // The source of a migration may connect from any address. Peers still need a certificate.
+        let peers: Vec<_> = control.iter().cloned().chain([pods(MEMBER)]).collect();
         let mut ingress = vec![
-            rule(PEER_PORT, Some(control.iter().cloned().chain([pods(MEMBER)]).collect())),
+            rule(PEER_PORT, instance.spec.requests.migration.is_none().then_some(peers)),
             rule(AGENT_PORT, control.clone().map(|control| vec![control])),
             rule(CLIENT_PORT, clients),
         ];

@@ -11,6 +11,7 @@ use cetcd_core::{
     observed::MemberData,
     presence::Doubt,
     quarantine::QuarantineFolder,
+    release::Site,
 };
 use cetcd_runtime::{Error, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
 use futures::future::join_all;
@@ -191,6 +192,9 @@ impl Members for Runtime {
 
     async fn observe(&self, _: &InstanceId) -> Result<MembersView, Error> {
         let present = self.present()?;
+        if present.is_released() {
+            return Ok(MembersView { released: true, ..MembersView::default() });
+        }
         let ordinals: BTreeSet<u32> = present.0.values().filter_map(|object| object.ordinal()).collect();
         let views = join_all(ordinals.iter().map(|ordinal| self.observe_one(&present, *ordinal))).await;
         let on_volumes: Option<Vec<_>> = views.iter().map(|view| view.quarantine.names.clone()).collect();
@@ -211,7 +215,7 @@ impl Members for Runtime {
             .collect();
         members.extend(emptied.into_iter().map(MemberView::empty));
         members.sort_by_key(|member| member.ordinal);
-        Ok(MembersView { members, unlisted, quarantine })
+        Ok(MembersView { members, unlisted, quarantine, released: false })
     }
 
     async fn forget(&self, id: &InstanceId) -> Result<(), Error> {
@@ -228,6 +232,18 @@ impl Members for Runtime {
             Ok(())
         };
         match deleted.await {
+            // The service's Role goes with the namespace, and so do the objects.
+            Err(_) if self.present()?.is_namespace_deleted() => Ok(()),
+            outcome => outcome,
+        }
+    }
+
+    async fn site(&self, spec: &MemberSpec, subnet_id: &str) -> Result<Site, Error> {
+        self.pod_site(spec, subnet_id).map(Site::Pod)
+    }
+
+    async fn release(&self, _: &InstanceId) -> Result<(), Error> {
+        match self.release_objects().await {
             // The service's Role goes with the namespace, and so do the objects.
             Err(_) if self.present()?.is_namespace_deleted() => Ok(()),
             outcome => outcome,

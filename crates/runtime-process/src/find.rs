@@ -8,6 +8,7 @@ use tracing::warn;
 use super::{
     ProcessMembers, files, kept,
     member::{REMOVING, blocking},
+    release,
 };
 use cetcd_runtime::Error;
 
@@ -20,17 +21,22 @@ impl ProcessMembers {
         let dir = self.members_dir();
         let failed = Error::io(format!("read {}", dir.display()));
         let at = dir.clone();
-        let mut found = blocking(move || {
-            let mut found = BTreeSet::new();
+        let (mut found, released) = blocking(move || {
+            let mut found = BTreeSet::<(InstanceId, u32)>::new();
+            let mut released = BTreeSet::new();
             for instance in files::names(&at)?.iter().filter_map(|name| InstanceId::parse(name)) {
                 let of = at.join(instance.as_str());
+                if release::is_marked(&of).unwrap_or(false) {
+                    released.insert(instance);
+                    continue;
+                }
                 // One folder that cannot be read keeps no other instance from being served: each observation reports it.
                 match folders(&of) {
                     Ok(ordinals) => found.extend(ordinals.into_iter().map(|ordinal| (instance.clone(), ordinal))),
                     Err(error) => warn!("cannot find all members of {instance} in {}: {error}", of.display()),
                 }
             }
-            Ok(found)
+            Ok((found, released))
         })
         .await
         .map_err(failed)?;
@@ -42,6 +48,8 @@ impl ProcessMembers {
                 names.next().is_none() && !marked.passed_over(&member.0.member_name(member.1), &marked.dir, program);
             ours.then_some(member)
         }));
+        // A released member keeps the marker in its environment until its owner restarts it.
+        found.retain(|(instance, _)| !released.contains(instance));
         self.adopt(found, marked).await
     }
 

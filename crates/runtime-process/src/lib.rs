@@ -4,6 +4,7 @@
 //! ```text
 //! root/address-block                         the B of 127.B.0.0/16
 //! root/members/{instance}/{ordinal}/         data/ tls/ log/ process.json limits.json advertised.json
+//! root/members/{instance}/released           marks members that no longer belong to cetcd
 //! root/snapshots/{instance}/                 taken before upgrades
 //! root/aside/{instance}/{label}-{ordinal}/   data in quarantine: no member starts from it any more
 //! root/replaced/{instance}/{token}/          what a restore replaced, by ordinal
@@ -36,6 +37,7 @@ mod member;
 mod members;
 mod quarantine;
 mod record;
+mod release;
 mod replace;
 mod routes;
 mod space;

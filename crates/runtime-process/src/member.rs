@@ -540,6 +540,13 @@ fn limits_path(dir: &Path) -> PathBuf {
 fn put_shown(paths: &MemberPaths, certificates: &MemberCertificates) -> io::Result<()> {
     put_or_remove(&paths.revoked, &certificates.revoked)?;
     put_pair(&paths.server_cert, &paths.server_key, &certificates.server)?;
+    // A member that was started during a migration reads this file until it is restarted.
+    let peer_client = paths.peer_client_cert();
+    if !certificates.peer_client.is_empty() {
+        files::put(&peer_client, certificates.peer_client.as_bytes())?;
+    } else if peer_client.try_exists()? {
+        put_or_remove(&peer_client, certificates.peer.cert.as_bytes())?;
+    }
     put_pair(&paths.peer_cert, &paths.peer_key, &certificates.peer)
 }
 

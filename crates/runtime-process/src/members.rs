@@ -14,6 +14,7 @@ use cetcd_core::{
     disk::Disk,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
+    release::Site,
 };
 use tokio::sync::broadcast;
 
@@ -263,6 +264,9 @@ impl Members for ProcessMembers {
     }
 
     async fn observe(&self, instance: &InstanceId) -> Result<MembersView, Error> {
+        if self.is_released(instance).await {
+            return Ok(MembersView { released: true, ..MembersView::default() });
+        }
         let unlisted = self.find_late(instance).await?;
         let mut members = Vec::new();
         for member in self.known(instance) {
@@ -272,7 +276,7 @@ impl Members for ProcessMembers {
         let of = self.instance_dir(instance);
         let quarantine = blocking(move || Ok(quarantine::all_kept(&folder, &root, &of))).await;
         let quarantine = quarantine.map_err(Error::io("read the quarantine"))?;
-        Ok(MembersView { members, unlisted, quarantine })
+        Ok(MembersView { members, unlisted, quarantine, released: false })
     }
 
     async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
@@ -286,6 +290,14 @@ impl Members for ProcessMembers {
         let of = self.instance_dir(instance);
         let failed = Error::io(format!("remove {}", of.display()));
         blocking(move || kept::forget(&of)).await.map_err(failed)
+    }
+
+    async fn site(&self, spec: &MemberSpec, _subnet_id: &str) -> Result<Site, Error> {
+        self.process_site(spec).await.map(Site::Process)
+    }
+
+    async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.mark_released(instance).await
     }
 
     async fn disks(&self) -> Result<Vec<Disk>, Error> {

@@ -54,6 +54,9 @@ pub enum Error {
     /// A workload was requested from the agent of a host.
     #[error("this agent does not run workloads; only the agent in a pod does")]
     NoWorkloads,
+    /// The runtime has no way to run members without cetcd.
+    #[error("this runtime cannot release members")]
+    CannotRelease,
     /// The operating system refused.
     #[error("cannot {doing}: {source}")]
     Io {
@@ -163,6 +166,7 @@ impl Error {
                 | Self::NotInstalled { .. }
                 | Self::WorkloadFile { .. }
                 | Self::NoWorkloads
+                | Self::CannotRelease
                 | Self::Software { retryable: false, .. }
         )
     }

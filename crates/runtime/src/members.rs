@@ -12,6 +12,7 @@ use cetcd_core::{
     observed::{DataSpace, MemberData, Process},
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
+    release::Site,
 };
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast;
@@ -93,6 +94,18 @@ pub trait Members: Send + Sync + 'static {
     /// that were given up and have not ended yet.
     async fn forget(&self, instance: &InstanceId) -> Result<(), Error>;
 
+    /// Describes how the member, which is in this subnet, can run without cetcd. Changes nothing. A runtime that cannot
+    /// release members refuses here, before anything is let go.
+    async fn site(&self, _spec: &MemberSpec, _subnet_id: &str) -> Result<Site, Error> {
+        Err(Error::CannotRelease)
+    }
+
+    /// Gives up the instance's members for good, without stopping them or removing data. From then on this runtime and
+    /// every later one reports them as [released](MembersView::released).
+    async fn release(&self, _instance: &InstanceId) -> Result<(), Error> {
+        Err(Error::CannotRelease)
+    }
+
     /// The file systems that members' data is on, and the room there.
     async fn disks(&self) -> Result<Vec<Disk>, Error>;
 
@@ -157,6 +170,9 @@ pub struct MembersView {
     pub unlisted: Option<Doubt>,
     /// Data that is kept of its members, from which nothing starts.
     pub quarantine: QuarantineFolder,
+    /// Whether the members were [released](Members::release). None is listed then.
+    #[serde(default)]
+    pub released: bool,
 }
 
 /// One observation of a member's process.

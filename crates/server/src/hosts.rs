@@ -7,11 +7,12 @@ use cetcd_controller::World;
 use cetcd_core::{
     Instance,
     disk::merged,
-    member::{LogPage, LogRange},
+    member::{LogPage, LogRange, MemberSpec},
+    release::Site,
 };
 use cetcd_monitor::{Disk, Disks};
 use cetcd_runtime_process::{Place, measure};
-use cetcd_service::{LogError, MemberLogs};
+use cetcd_service::{LogError, MemberLogs, MemberSites, SiteError};
 
 /// How long an observation of file systems may take.
 const DISKS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -43,5 +44,13 @@ impl MemberLogs for Hosts {
     async fn read(&self, instance: &Instance, ordinal: u32, range: LogRange) -> Result<LogPage, LogError> {
         let world = self.world.of(instance).ok_or(LogError::NoRuntime)?;
         world.members.log(&instance.id, ordinal, range).await.map_err(|error| LogError::Runtime(error.into()))
+    }
+}
+
+#[async_trait]
+impl MemberSites for Hosts {
+    async fn site(&self, instance: &Instance, member: &MemberSpec, subnet_id: &str) -> Result<Site, SiteError> {
+        let world = self.world.of(instance).ok_or(SiteError::NoRuntime)?;
+        world.members.site(member, subnet_id).await.map_err(|error| SiteError::Runtime(error.into()))
     }
 }

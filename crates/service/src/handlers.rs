@@ -11,5 +11,6 @@ pub(crate) mod data;
 pub(crate) mod external;
 pub(crate) mod instances;
 pub(crate) mod lookup;
+pub(crate) mod migration;
 pub(crate) mod monitoring;
 pub(crate) mod tasks;

@@ -50,6 +50,10 @@ pub use handlers::{
     billing::usage::{Charging, Prices},
     data::keys::KeyAccess,
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
+    instances::release::{
+        MemberSites, SiteError,
+        snapshot::{RELEASE_SNAPSHOT_PATH, SnapshotPermit},
+    },
     monitoring::{
         discovery::{Discovery, StoredTargets},
         prometheus::PrometheusCatalogue,

@@ -10,7 +10,7 @@ use cetcd_monitor::Monitor;
 use cetcd_store::{seal::Sealer, view::View};
 
 use crate::{
-    Accounts, AllowedBuckets, AuditOptions, BackupStorage, Charging, HostRoutes, KeyAccess, MemberLogs,
+    Accounts, AllowedBuckets, AuditOptions, BackupStorage, Charging, HostRoutes, KeyAccess, MemberLogs, MemberSites,
     PrometheusCatalogue, Queues, RequestStore, Tickets, Timer,
 };
 
@@ -64,6 +64,8 @@ pub struct Service {
     pub writer: Arc<dyn DataWriter>,
     /// Reads the logs of members.
     pub logs: Arc<dyn MemberLogs>,
+    /// Describes where members run. Without it, no instance can be released.
+    pub sites: Option<Arc<dyn MemberSites>>,
     /// Where backups are.
     pub storage: Arc<dyn BackupStorage>,
     /// The buckets that accounts may store backups in.

@@ -8,6 +8,7 @@ use std::{
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
     backup::{Policy, Snapshot, SnapshotState},
+    migration::Stage,
     recovery::QuorumLoss,
     task::{StepState, TaskKind, TaskState},
 };
@@ -159,6 +160,7 @@ impl Audit {
         });
         // Kubernetes gives a recreated Service another address.
         let may_move = host.kubernetes.is_some();
+        let is_aborted = next.migration.as_ref().is_some_and(|progress| progress.stage == Stage::Aborted);
         self.violations.extend(
             [
                 // A restore makes another cluster.
@@ -170,7 +172,8 @@ impl Audit {
                 ),
                 kept(
                     "the token",
-                    before.cluster_token.is_empty()
+                    is_aborted
+                        || before.cluster_token.is_empty()
                         || before.cluster_token == next.cluster_token
                         || next.restore.under_way().is_some_and(|begun| begun.committed),
                 ),
@@ -184,7 +187,7 @@ impl Audit {
                 ),
                 kept(
                     "the endpoint's address",
-                    may_move || before.endpoint.is_none() || before.endpoint == next.endpoint,
+                    is_aborted || may_move || before.endpoint.is_none() || before.endpoint == next.endpoint,
                 ),
                 kept(
                     "the time of monitoring",

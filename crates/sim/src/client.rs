@@ -94,6 +94,10 @@ pub enum Change {
     },
     /// Back from hibernation.
     Wake,
+    /// To the end of a migration that is ready.
+    FinishMigration,
+    /// Back from a migration.
+    AbortMigration,
 }
 
 /// A connection to one control plane.
@@ -300,6 +304,13 @@ impl Client {
                 self.send::<api::HibernateEtcdInstance>(request).await
             }
             Change::Wake => self.send::<api::WakeEtcdInstance>(api::WakeEtcdInstanceRequest { instance_id }).await,
+            Change::FinishMigration => {
+                self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest { instance_id, force: None })
+                    .await
+            }
+            Change::AbortMigration => {
+                self.send::<api::AbortEtcdMigration>(api::AbortEtcdMigrationRequest { instance_id, force: None }).await
+            }
             Change::Recover => {
                 let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false) };
                 self.send::<api::RecoverEtcdInstance>(request).await

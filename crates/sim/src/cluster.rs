@@ -151,9 +151,11 @@ impl Host {
 
     /// Whether the others look for the member where it is.
     pub fn is_found(&self, id: &InstanceId, ordinal: u32, data: Data) -> bool {
-        let place = self.members.get(&(id.clone(), ordinal)).and_then(|member| Some(member.launch.as_ref()?.peer));
+        let launch = self.members.get(&(id.clone(), ordinal)).and_then(|member| member.launch.as_ref());
         let listed = self.clusters.get(id).and_then(|cluster| cluster.with_id(data.id));
-        place.zip(listed).is_some_and(|(place, listed)| listed.urls.contains(&place))
+        launch.zip(listed).is_some_and(|(launch, listed)| {
+            listed.urls.iter().any(|url| *url == launch.peer || Some(*url) == launch.exposed)
+        })
     }
 
     /// Whether any member is looked for where it is not.
@@ -383,7 +385,8 @@ impl Host {
         if !listed.learner && (cluster.voters() == 1 || others < quorum(cluster.voters() - 1)) {
             return Err(Refusal::Unsafe);
         }
-        let away = !listed.learner && cluster.voters() > others + 1;
+        // A migration does not wait for the members of the other side.
+        let away = !listed.learner && cluster.voters() > others + 1 && !self.has_source(id);
         if !listed.learner && up.iter().any(|(_, data)| data.id == peer) {
             self.own_disruption(id, away, "a serving voter is removed while another is away");
         }

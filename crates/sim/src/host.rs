@@ -155,6 +155,8 @@ pub(crate) struct Launch {
     pub start: Start,
     pub client: SocketAddr,
     pub peer: SocketAddr,
+    /// Its second peer address, during a migration.
+    pub exposed: Option<SocketAddr>,
     /// Its version.
     pub version: EtcdVersion,
     /// Whether it takes the name in a client's certificate for its user.
@@ -277,6 +279,7 @@ impl Host {
             start: spec.start,
             client: spec.client,
             peer: spec.peer,
+            exposed: Some(spec.advertised_peer()).filter(|address| *address != spec.peer),
             version: spec.run.version.clone(),
             client_cert_auth: spec.run.security.client_cert_auth,
             line: spec.line(),
@@ -318,7 +321,9 @@ impl Host {
             self.violations.push(format!("{name} is started as new although a cluster ID is recorded"));
         }
         if let (Some(data), Some(cluster)) = (data, self.clusters.get(&spec.instance)) {
-            let removed = cluster.removed.contains(&data.id) && self.served_when_observed.contains(&spec.instance);
+            // A source can serve where the control plane does not see it.
+            let was_listed = self.served_when_observed.contains(&spec.instance) && !self.has_source(&spec.instance);
+            let removed = cluster.removed.contains(&data.id) && was_listed;
             self.own_disruption(
                 &spec.instance,
                 removed,
@@ -329,7 +334,7 @@ impl Host {
             && data.is_none()
             && spec.start == Start::Join
         {
-            let had = cluster.at(spec.peer).is_some_and(|listed| listed.started);
+            let had = cluster.at(spec.advertised_peer()).is_some_and(|listed| listed.started);
             self.own_disruption(&spec.instance, had, &format!("{name} is started without the data that it had"));
         }
         let shares = self.members.iter().find(|((id, ordinal), other)| {
@@ -433,7 +438,7 @@ impl Host {
                 }
                 continue;
             }
-            let listed = cluster.as_ref().and_then(|cluster| cluster.at(launch.peer));
+            let listed = cluster.as_ref().and_then(|cluster| cluster.at(launch.exposed.unwrap_or(launch.peer)));
             match (launch.start, serving, listed) {
                 (Start::New, _, _) => {
                     let own = launch.founders.iter().find(|founder| founder.peer == launch.peer);

@@ -36,6 +36,7 @@ mod host;
 pub mod jobs;
 mod lies;
 mod liveness;
+pub mod migration;
 mod misfortune;
 mod nodes;
 mod older;

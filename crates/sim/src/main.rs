@@ -1,20 +1,21 @@
 //! Runs scenarios: `--seed N [--trace]`, or `--seeds A..B`; with several control planes, `--replicas A..B`; with lost stores,
 //! `--services A..B`; with failing backup storage, `--storage A..B`; with expiry and patching, `--upkeep A..B`;
 //! with a user who follows the suggested commands, `--dead-ends A..B`;
-//! with jobs that hang and full disks, `--jobs A..B`; with deleted Kubernetes objects, `--deletions A..B`.
+//! with jobs that hang and full disks, `--jobs A..B`; with deleted Kubernetes objects, `--deletions A..B`;
+//! with migrations of attached clusters, `--migrations A..B`.
 
 use std::{fmt::Debug, io::Write, ops::Range, process::ExitCode};
 
 use cetcd_sim::{
     Flaw,
     dead_ends::{self, Mistake},
-    deletions, jobs, replicas,
+    deletions, jobs, migration, replicas,
     scenario::{self, Options},
     services::{self, Without},
     storage, upkeep,
 };
 
-const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B";
+const USAGE: &str = "usage: cetcd-sim --seed N [--trace] | --seeds A..B | --replicas A..B | --services A..B | --storage A..B | --upkeep A..B | --dead-ends A..B | --jobs A..B | --deletions A..B | --migrations A..B";
 
 fn main() -> ExitCode {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
@@ -32,6 +33,7 @@ fn main() -> ExitCode {
             "--storage" => {
                 return run_seeds(seeds, "failing storage", |seed, counts| storage::run(seed, Flaw::None, counts));
             }
+            "--migrations" => return run_seeds(seeds, "migrations and cut links", migration::run),
             "--upkeep" => return run_seeds(seeds, "expiry and patching", upkeep::run),
             "--jobs" => {
                 return run_seeds(seeds, "hanging jobs and full disks", |seed, counts| {

@@ -125,7 +125,7 @@ impl State {
             return Some(format!("has the conditions {:?}", status.conditions));
         }
         let of_it = |task: &&Task| task.instance == *id;
-        let made = [TaskKind::CreateInstance, TaskKind::RestoreRemoteSnapshot];
+        let made = [TaskKind::CreateInstance, TaskKind::RestoreRemoteSnapshot, TaskKind::FinishMigration];
         if !self.audit.tasks.values().filter(of_it).any(|task| made.contains(&task.kind)) {
             return Some("has no task of its creation".to_owned());
         }

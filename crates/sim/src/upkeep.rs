@@ -57,6 +57,11 @@ impl Scenario {
         Ok(scenario)
     }
 
+    /// Drives the instance `id` of an existing world, without backups.
+    pub fn of(sim: Sim, id: InstanceId) -> Self {
+        Self { schedule: Schedule::new(&sim), sim, id, next_upkeep: 0 }
+    }
+
     /// The instance is deleted only after its grace period, and a snapshot with all its writes outlives it.
     pub fn expire(&mut self) -> Result<(), String> {
         let since = self.let_lease_expire()?;

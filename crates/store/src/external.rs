@@ -25,7 +25,8 @@ impl fmt::Debug for ExternalSecrets {
     }
 }
 
-fn key(id: &InstanceId) -> String {
+/// The key of an instance's secrets for an external cluster.
+pub fn key(id: &InstanceId) -> String {
     format!("{}external", records::secrets_prefix(id))
 }
 

@@ -30,7 +30,7 @@ pub struct IssuedCertificate {
 }
 
 /// Prefix of those of an instance, which go with its other secrets.
-fn prefix(id: &InstanceId) -> String {
+pub fn prefix(id: &InstanceId) -> String {
     format!("{}issued/", records::secrets_prefix(id))
 }
 

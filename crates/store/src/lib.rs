@@ -33,6 +33,7 @@ pub mod issued;
 pub mod memory;
 pub mod metrics_proxy;
 pub mod migrate;
+pub mod migration;
 pub mod passwords;
 pub mod records;
 mod retry;

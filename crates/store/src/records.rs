@@ -230,6 +230,9 @@ pub struct InstanceCertificates {
     /// Those of `authority`, `incoming` and `outgoing` that a user supplied.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub user_cas: Vec<UserCa>,
+    /// The source's peer CA and the certificates from it, during a migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub source: Option<crate::migration::SourceTrust>,
     /// What a newer release wrote beside them, which survives our rewriting.
     #[serde(flatten)]
     pub unknown: Unknown,
@@ -263,6 +266,7 @@ impl InstanceCertificates {
             revocations: Revocations::default(),
             downloaded: None,
             user_cas: Vec::new(),
+            source: None,
             unknown: Unknown::new(),
         }
     }
@@ -292,11 +296,13 @@ impl InstanceCertificates {
         if self.server_authority() == &self.authority {
             server.cert.push_str(&self.bridge);
         }
+        let for_source = self.source.as_ref().and_then(|source| source.members.get(&ordinal));
         Some(MemberCertificates {
             ca: self.trusted(),
             peer_ca: self.peers_trusted(),
             server,
-            peer: pairs.peer.clone(),
+            peer: for_source.map_or(&pairs.peer, |pair| &pair.peer).clone(),
+            peer_client: for_source.map(|pair| pair.peer_client.clone()).unwrap_or_default(),
             revoked: if self.revocations.list.is_empty() { NOTHING_REVOKED } else { &self.revocations.list }.to_vec(),
         })
     }
@@ -307,7 +313,8 @@ impl InstanceCertificates {
         let shared = || self.user_cas.iter().fold(self.trusted(), |all, user| all.replace(&user.cert, ""));
         let first = self.peers.as_ref().map_or_else(shared, |ca| ca.cert.clone());
         let next = self.peers_incoming.as_ref().map_or("", |ca| &ca.cert);
-        [&first, next, &self.peers_outgoing].concat()
+        let source = self.source.as_ref().map_or("", |source| &source.ca);
+        [&first, next, &self.peers_outgoing, source].concat()
     }
 
     /// Every CA that is to be trusted, PEM; first the one that issued what members show to clients.

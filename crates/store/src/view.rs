@@ -403,7 +403,7 @@ impl View {
     pub fn watched_by(&self, id: &PrometheusId) -> Vec<(Arc<Instance>, Option<Arc<Status>>)> {
         let tables = self.read();
         let all = tables.instances.values().map(|record| &record.value);
-        all.filter(|instance| wanted_by(instance) == Some(id.as_str()) && !instance.spec.requests.deleting)
+        all.filter(|instance| wanted_by(instance) == Some(id.as_str()) && !instance.spec.requests.is_leaving())
             .map(|instance| (Arc::clone(instance), tables.shown(&instance.id)))
             .collect()
     }

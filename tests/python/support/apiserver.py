@@ -22,19 +22,21 @@ def kubeconfig(path, cluster, token):
 
 
 @contextlib.contextmanager
-def apiserver(home, version, namespace):
-    """Gives the administrator's kubectl, and the `cluster` of a kubeconfig."""
+def apiserver(home, version, namespace, etcd_flags=None):
+    """Gives the administrator's kubectl, and the `cluster` of a kubeconfig. It starts its own etcd unless `etcd_flags` name one."""
     port, token = free_port(), os.urandom(16).hex()
     (home / "tokens").write_text(f"{token},admin,admin,system:masters\n")
     subprocess.run(["openssl", "genrsa", "-out", home / "key", "2048"], check=True, capture_output=True)
     cluster = {"server": f"https://127.0.0.1:{port}", "certificate-authority": str(home / "apiserver.crt")}
     admin = kubeconfig(home / "admin", cluster, token)
     environment = {"PATH": f"{PROGRAMS}:{os.environ['PATH']}", "KUBECONFIG": admin, "HOME": str(home)}
-    with ByHand(home / "store", version, 1) as store, open(home / "kubernetes.log", "wb") as log, contextlib.ExitStack() as ends:
+    with open(home / "kubernetes.log", "wb") as log, contextlib.ExitStack() as ends:
+        etcd_flags = etcd_flags or [f"--etcd-servers={ends.enter_context(ByHand(home / 'store', version, 1)).urls()[0]}"]
+
         def start(*command):
             ends.callback(ends.enter_context(subprocess.Popen(command, stdout=log, stderr=log, env=environment)).kill)
 
-        start("kube-apiserver", f"--etcd-servers={store.urls()[0]}", "--bind-address=127.0.0.1", f"--secure-port={port}", f"--cert-dir={home}",
+        start("kube-apiserver", *etcd_flags, "--bind-address=127.0.0.1", f"--secure-port={port}", f"--cert-dir={home}",
               "--advertise-address=198.18.0.1", "--endpoint-reconciler-type=none", "--service-cluster-ip-range=198.19.0.0/16",
               "--authorization-mode=RBAC", f"--token-auth-file={home}/tokens", "--service-account-issuer=test",
               f"--service-account-key-file={home}/key", f"--service-account-signing-key-file={home}/key")

@@ -57,6 +57,8 @@ def table(lines):
 
 
 if __name__ == "__main__":
-    recorded = Path(sys.argv[1]).read_text(encoding="utf-8").splitlines()
+    recorded = Path(sys.argv[-1]).read_text(encoding="utf-8").splitlines()
     print("\n".join(table(recorded)))
-    sys.exit("\n".join(missed(recorded)) or None)
+    for message in missed(recorded):
+        print(message, file=sys.stderr)
+    sys.exit(bool(missed(recorded)) and "--report-only" not in sys.argv)

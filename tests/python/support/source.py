@@ -118,9 +118,14 @@ class Source:
         process.kill()
         process.wait()
 
-    def etcdctl(self, *arguments, endpoints=None, check=True, stdin=""):
+    def etcdctl(self, *arguments, endpoints=None, check=True, stdin="", prefix=()):
         """Runs etcdctl against the first member, unless `endpoints` names others."""
-        command = [VERSIONS / self.version / "etcdctl", f"--endpoints={','.join(endpoints or self.urls[:1])}", "--command-timeout=15s"]
+        command = [
+            *prefix,
+            VERSIONS / self.version / "etcdctl",
+            f"--endpoints={','.join(endpoints or self.urls[:1])}",
+            "--command-timeout=15s",
+        ]
         command += (self.pki.flags() if self.pki else []) + ([f"--user={self.login}"] if self.login else [])
         done = subprocess.run([*command, *arguments], input=stdin, capture_output=True, text=True, timeout=60, check=False, env=ENVIRONMENT)
         assert not check or done.returncode == 0, f"etcdctl {' '.join(arguments)}: {done.stdout}{done.stderr}"

@@ -33,5 +33,5 @@ export const external = {
   'external.sameCluster': 'Must be the same cluster ({id})',
   'external.submit': 'Attach',
   'external.user': 'etcd user',
-  'external.userHint': 'Needs the role root.',
+  'external.userHint': 'Only if authentication is on. The user needs the root role.',
 }

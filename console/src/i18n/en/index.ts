@@ -8,8 +8,10 @@ import { external } from './external'
 import { instance } from './instance'
 import { instances } from './instances'
 import { keys } from './keys'
+import { migration } from './migration'
 import { operations } from './operations'
 import { outage } from './outage'
+import { release } from './release'
 import { snapshots } from './snapshots'
 import { space } from './space'
 import { users } from './users'
@@ -23,10 +25,12 @@ export const en = {
   ...outage,
   ...configuration,
   ...external,
+  ...migration,
   ...snapshots,
   ...keys,
   ...space,
   ...operations,
+  ...release,
   ...api,
   ...users,
   ...words,

@@ -31,5 +31,5 @@ export const external: Record<keyof typeof en, string> = {
   'external.sameCluster': '必须是同一个集群（{id}）',
   'external.submit': '接入',
   'external.user': 'etcd 用户',
-  'external.userHint': '须具有 root 角色。',
+  'external.userHint': '仅在开启认证时填写，该用户须具有 root 角色。',
 }

@@ -86,14 +86,19 @@ interface EditorProps {
   /** The API action, and its parameters other than `InstanceId`. */
   action: string
   request?: Record<string, unknown>
+  /** The setting's title by default. */
+  title?: string
   hint: string
   submit?: string
   disabled?: boolean
+  danger?: boolean
+  /** Another button, shown before the one that submits. */
+  secondary?: (form: Form) => ReactNode
   children?: (form: Form) => ReactNode
 }
 
 /** The dialog of a `Setting`. It closes when the server accepts the change, and the row then shows the progress. */
-export function Editor({ action, request, hint, submit, disabled = false, children }: EditorProps) {
+export function Editor({ action, request, title, hint, submit, disabled, danger, secondary, children }: EditorProps) {
   const t = useT()
   const editing = useContext(EditingContext)
   if (!editing) throw new Error('an Editor must be inside a Setting')
@@ -101,10 +106,12 @@ export function Editor({ action, request, hint, submit, disabled = false, childr
   const form = useForm(action, { InstanceId, ...request }, (_answer, task) => editing.accept(task))
   return (
     <FormDialog
-      title={editing.title}
+      title={title ?? editing.title}
       form={form}
       submit={submit ?? t('form.apply')}
       disabled={disabled}
+      danger={danger}
+      secondary={secondary?.(form)}
       onClose={editing.close}
     >
       <p className="quiet">{hint}</p>

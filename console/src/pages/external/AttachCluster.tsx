@@ -17,7 +17,7 @@ export function AttachCluster({ onClose }: { onClose: () => void }) {
   const form = useForm(
     'AttachEtcdCluster',
     { ...given({ Name: name.trim() }), ...parametersOf(connection) },
-    (answer) => void navigate({ to: '/instances/$id', params: { id: String(answer['InstanceId']) } }),
+    ({ InstanceId }) => void navigate({ to: '/instances/$id', params: { id: String(InstanceId) } }),
   )
   return (
     <FormDialog title={t('external.attach')} form={form} submit={t('external.submit')} onClose={onClose}>

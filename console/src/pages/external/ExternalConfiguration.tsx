@@ -14,6 +14,7 @@ import { Editor, Setting, SettingGroup } from '../configuration/Setting'
 import { DangerZone } from '../instance/DangerZone'
 import { ConnectionFields } from './AttachCluster'
 import { NO_CONNECTION, parametersOf } from './external'
+import { MigrationGroup } from './MigrationGroup'
 
 type Attachment = ResponseOf<'DescribeEtcdAttachment'>
 
@@ -61,6 +62,7 @@ export function ExternalConfiguration({ instance }: { instance: Etcd }) {
           editor={<DisarmEditor />}
         />
       </SettingGroup>
+      <MigrationGroup />
       <SettingGroup title={t('configuration.general')}>
         <Names {...state} />
         <Protection {...state} />

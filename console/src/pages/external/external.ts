@@ -19,11 +19,14 @@ export interface Connection {
 
 export const NO_CONNECTION: Connection = { endpoints: '', caCert: '', cert: '', key: '', user: '', password: '' }
 
+/** PEM that was copied from YAML is indented, and parsers skip indented sections. */
+export function pem(text: string): string {
+  return text.trim().replaceAll(/\s*\n\s*/g, '\n')
+}
+
 /** The parameters that AttachEtcdCluster and ModifyEtcdAttachment share. */
 export function parametersOf({ endpoints, caCert, cert, key, user, password }: Connection): Record<string, unknown> {
   const urls = endpoints.split(/[\s,，]+/).filter(Boolean)
-  // PEM that was copied from YAML is indented, and parsers skip indented sections.
-  const pem = (text: string) => text.trim().replaceAll(/\s*\n\s*/g, '\n')
   return given({
     Endpoints: urls.length > 0 ? urls : undefined,
     CaCert: pem(caCert),

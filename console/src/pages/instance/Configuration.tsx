@@ -1,5 +1,6 @@
 // The current state of an instance's settings, in groups. Each setting is edited in a dialog.
 
+import { useState } from 'react'
 import { useConfiguration } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Alert } from '../../ui/Notice'
@@ -16,8 +17,12 @@ import { AutoUpgrade, CertificateNames, Disk, LeaseCheckpoints, Limits, Maintena
 import { Watching } from '../configuration/Watching'
 import { isExternal } from '../external/external'
 import { ExternalConfiguration } from '../external/ExternalConfiguration'
+import { isOpen } from '../external/migration'
+import { MigrationGroup } from '../external/MigrationGroup'
+import { useMigration } from '../external/useMigration'
 import { useShownInstance } from './context'
 import { DangerZone } from './DangerZone'
+import { Release } from './Release'
 
 export function Configuration() {
   const instance = useShownInstance()
@@ -28,11 +33,17 @@ function HostedConfiguration() {
   const t = useT()
   const instance = useShownInstance()
   const read = useConfiguration(instance.InstanceId)
+  const migration = useMigration(instance.InstanceId)
+  // A migration that finishes while the user watches stays at the top, because it lists the next steps.
+  const [wasOpen, setWasOpen] = useState(false)
+  if (isOpen(migration?.State) && !wasOpen) setWasOpen(true)
   if (read.isPending) return <Waiting />
+  if (isOpen(migration?.State)) return <MigrationGroup />
   const busy = !['running', 'abnormal', 'hibernated'].includes(instance.Status)
   const state = { instance, config: read.data }
   return (
     <div className="stack" key={instance.InstanceId}>
+      {wasOpen && <MigrationGroup />}
       {read.error && <Failure error={read.error} retry={() => void read.refetch()} />}
       {busy && <Alert theme="info" message={t('configuration.busy', { status: t.word('status', instance.Status) })} />}
       {!busy && read.data?.Applied === false && <Alert theme="info" message={t('configuration.pending')} />}
@@ -67,6 +78,8 @@ function HostedConfiguration() {
         <Protection {...state} />
         <Charge {...state} />
       </SettingGroup>
+      {!wasOpen && <MigrationGroup />}
+      <Release />
       <DangerZone />
     </div>
   )

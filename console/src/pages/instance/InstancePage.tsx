@@ -6,6 +6,7 @@ import { Copyable } from '../../ui/Copy'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Status } from '../../ui/Status'
 import { isExternal } from '../external/external'
+import { MigrationNotice } from '../external/MigrationNotice'
 import { Banner, Hibernated } from '../outage/Banner'
 import { InstanceContext } from './context'
 import { FailedTask } from './FailedTask'
@@ -48,6 +49,7 @@ export function InstancePage() {
       <div className="headline" aria-live="polite">
         {health?.Trouble && <Banner summary={health} />}
         {shown.Status === 'hibernated' && <Hibernated />}
+        <MigrationNotice />
       </div>
       <nav className="subnav" aria-label={t('instance.views')}>
         <Link to="/instances/$id" params={{ id }} activeOptions={{ exact: true }}>

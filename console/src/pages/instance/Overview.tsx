@@ -40,8 +40,12 @@ export function Overview() {
             <dd>{instance.Version}</dd>
             <dt>{t('column.members')}</dt>
             <dd>{instance.Members?.length ?? 0}</dd>
-            <dt>{t('column.vpc')}</dt>
-            <dd className="mono">{instance.VpcId}</dd>
+            {!isExternal(instance) && (
+              <>
+                <dt>{t('column.vpc')}</dt>
+                <dd className="mono">{instance.VpcId}</dd>
+              </>
+            )}
             <dt>{t('facts.protection')}</dt>
             <dd>{t(instance.DeletionProtection ? 'common.on' : 'common.off')}</dd>
             {instance.Description && (

@@ -5,6 +5,7 @@ import { useHasAction } from '../../api/schema'
 import type { Etcd, EtcdMember, EtcdMemberState } from '../../api/types'
 import { useT } from '../../i18n'
 import { Status } from '../../ui/Status'
+import { useOpenMigration } from '../external/useMigration'
 import { isUnobserved } from '../health'
 import { bytes } from '../snapshots/backups'
 import { byZone, quorum, responding, role } from './quorum'
@@ -21,6 +22,8 @@ export function Topology({ instance }: { instance: Etcd }) {
     { enabled: hasDetails && (instance.Members?.length ?? 0) > 0, interval: EVERY },
   )
   const health = useHealth(instance.InstanceId).data
+  // The source's members vote too, so the quorum cannot be derived from the hosted ones.
+  const isMigrating = useOpenMigration(instance) !== undefined
   const sharedHosts = health?.SharedHosts ?? []
   const members = instance.Members ?? []
   if (members.length === 0) return <p className="quiet">{t('topology.none')}</p>
@@ -38,7 +41,7 @@ export function Topology({ instance }: { instance: Etcd }) {
   return (
     <>
       <p className="quiet">
-        {hibernation && spare < 0 ? t.word('hibernation', hibernation) : summary}
+        {isMigrating ? t('migration.hostedOnly') : hibernation && spare < 0 ? t.word('hibernation', hibernation) : summary}
       </p>
       {sharedHosts.map((host) => (
         <p key={host.Node ?? ''}>{host.Summary}</p>

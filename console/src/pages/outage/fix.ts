@@ -42,7 +42,7 @@ const FIXES: [RegExp, (match: RegExpExecArray) => Fix][] = [
   [/^cetcd tasks \S+$/, view('tasks')],
   [/^cetcd top \S+$/, view('metrics')],
   [/^cetcd snapshot list \S+$/, view('snapshots')],
-  [/^cetcd (upgrade \S+|prometheus list)$/, view('configuration')],
+  [/^cetcd (upgrade \S+|migrate status \S+|prometheus list)$/, view('configuration')],
 ]
 
 /** Returns `undefined` for a command that only works in a terminal, such as `cetcd doctor`. */

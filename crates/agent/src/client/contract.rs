@@ -17,6 +17,7 @@ use cetcd_core::{
     internet::PublicAddress,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
+    release::Site,
 };
 use cetcd_runtime::{
     EndpointSpec, EndpointView, Endpoints, Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software,
@@ -108,6 +109,15 @@ impl Members for Remote {
     async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner).remove(instance);
         self.call(Call::Forget { instance: instance.clone() }).await
+    }
+
+    async fn site(&self, spec: &MemberSpec, subnet_id: &str) -> Result<Site, Error> {
+        self.call(Call::Site { spec: Box::new(spec.clone()), subnet: subnet_id.to_owned() }).await
+    }
+
+    async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
+        self.observed.lock().unwrap_or_else(PoisonError::into_inner).remove(instance);
+        self.call(Call::Release { instance: instance.clone() }).await
     }
 
     async fn disks(&self) -> Result<Vec<Disk>, Error> {

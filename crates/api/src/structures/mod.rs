@@ -11,8 +11,10 @@ mod import;
 mod inspect;
 mod instance;
 mod keyspace;
+mod migration;
 mod prometheus;
 mod query;
+mod release;
 mod settings;
 mod snapshot;
 mod task;
@@ -34,8 +36,10 @@ pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
 pub use keyspace::{EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
+pub use migration::{EtcdMigrationMember, EtcdPeerCredentials};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};
 pub use query::{EtcdSubnet, Filter, RegionInstance, VersionInstance};
+pub use release::EtcdReleaseFile;
 pub use settings::{
     EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdSecuritySettings,
     PrometheusCreationParam,

@@ -63,6 +63,7 @@ impl TestMember {
         write_files(&paths, &certificates).map_err(Error::io(format!("write to {}", place.display())))?;
         let name = instance.member_name(0);
         let spec = MemberSpec {
+            migration: None,
             instance: instance.clone(),
             ordinal: 0,
             run: RunConfig {
@@ -184,6 +185,7 @@ fn issue(now: Timestamp) -> Result<(MemberCertificates, ClientCredentials), cetc
         peer_ca: authority.cert_pem().to_owned(),
         server: pair(authority.issue_server(&request)?),
         peer: pair(authority.issue_peer(&request)?),
+        peer_client: String::new(),
         revoked: Vec::new(),
     };
     let client = pair(authority.issue_client("root", now, LIFE)?);

@@ -273,7 +273,7 @@ impl cetcd_runtime::Members for Members {
         };
         let members = status.members.iter().filter_map(view).collect();
         let quarantine = QuarantineFolder { names: Some(Vec::new()), ..QuarantineFolder::default() };
-        Ok(MembersView { members, unlisted: None, quarantine })
+        Ok(MembersView { members, unlisted: None, quarantine, released: false })
     }
 
     async fn forget(&self, _: &InstanceId) -> Result<(), Error> {

@@ -19,7 +19,7 @@ use cetcd_server::{
     serve,
     state::{
         self,
-        members::{instances_in, ordinals_in},
+        members::{instances_in, is_released, ordinals_in},
     },
 };
 
@@ -49,7 +49,18 @@ pub(super) async fn report(dir: &Path, storage: Option<&dyn ObjectStore>) -> Res
             );
         }
         let differs = instance.spec.hosting.is_process() && found != recorded;
-        if differs && found.is_empty() {
+        if is_released(dir, &instance.id) {
+            inform!(
+                "  It was released after the copy was made. cetcd will drop its records and leave its members alone."
+            );
+        } else if !instance.spec.hosting.is_hosted() && !found.is_empty() {
+            inform!(
+                "  Its migration started after the copy was made. The store lists it as external, so cetcd does not \
+                 restart its members in {}/runtime/members/{}. Restore a newer copy if you have one.",
+                dir.display(),
+                instance.id
+            );
+        } else if differs && found.is_empty() {
             without_members += 1;
             inform!("  Its members have no data on this host.");
         } else if differs {

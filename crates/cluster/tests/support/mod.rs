@@ -59,6 +59,7 @@ impl Credentials {
         let pair = |leaf: cetcd_pki::Leaf| KeyPair { cert: leaf.cert_pem, key: leaf.key_pem.to_string() };
         Self {
             certificates: MemberCertificates {
+                peer_client: String::new(),
                 ca: authority.cert_pem().to_owned(),
                 peer_ca: authority.cert_pem().to_owned(),
                 server: pair(authority.issue_server(&request()).unwrap()),
@@ -82,6 +83,7 @@ pub fn specs(version: &EtcdVersion, size: u32, https: bool) -> (Vec<MemberSpec>,
     let all: Vec<_> =
         (0..).zip(&places).map(|(n, (_, peer))| format!("{}=https://{peer}", instance.member_name(n))).collect();
     let spec = |(ordinal, (client, peer))| MemberSpec {
+        migration: None,
         instance: instance.clone(),
         ordinal,
         run: RunConfig {

@@ -43,6 +43,11 @@ pub(super) async fn promote(world: &World, subject: &Subject<'_>, ordinal: u32, 
     if !world.admin.promote_member(&through, id).await? {
         return Ok(());
     }
+    record_promotion(world, subject, ordinal, id).await
+}
+
+/// Records that etcd has confirmed the promotion of the member `id`.
+pub(super) async fn record_promotion(world: &World, subject: &Subject<'_>, ordinal: u32, id: u64) -> Result<()> {
     let mut status = subject.status.value.clone();
     let identities = status.members.iter_mut().filter(|record| record.ordinal == ordinal);
     for identity in identities.filter_map(|record| record.identity.as_mut()).filter(|known| known.member_id == id) {
@@ -178,7 +183,7 @@ pub(super) async fn drop_record(world: &World, subject: &Subject<'_>, ordinal: u
     let Some(place) = status.members.iter().position(|member| member.ordinal == ordinal) else { return Ok(()) };
     let gone = status.members.remove(place);
     let mut txn = subject.unless_changed().then(records::put_status(id, &status));
-    for key in place::keys_of([gone.client, gone.peer]) {
+    for key in place::keys_of(gone.addresses()) {
         txn = txn.delete(key);
     }
     if let Some(issued) = subject.issued {

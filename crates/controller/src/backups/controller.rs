@@ -323,7 +323,7 @@ impl BackupController {
             return Ok(BackupOutcome::Waiting(now.saturating_add(TEST_AGAIN).ok()));
         };
         let instance = seen.instance.as_ref().map(|instance| &instance.value);
-        let tested = for_restore_test(&self.world.external, instance, &snapshot.value);
+        let tested = for_restore_test(&self.world.external, instance, &seen.status, &snapshot.value);
         let outcome = tokio::select! {
             biased;
             outcome = self.world.backups.test_restore(&tested, self.world.software.as_ref()) => Some(outcome),
@@ -422,7 +422,7 @@ fn goes_before_a_restore_test(next: &Next, seen: &Records) -> bool {
 /// know which snapshots can be restored.
 fn is_ready(instance: &Instance, status: &Status) -> bool {
     let is_blocked = is_restore_blocked(instance, status);
-    !instance.spec.requests.deleting && (status.restore_under_way(instance).is_none() || is_blocked)
+    !instance.spec.requests.is_leaving() && (status.restore_under_way(instance).is_none() || is_blocked)
 }
 
 fn named<'a>(seen: &'a Records, name: &str) -> Result<&'a Record<Snapshot>> {

@@ -43,10 +43,10 @@ pub(crate) async fn take_now(
         return Err(Error::Conflict { what: format!("the snapshot {}", snapshot.name) });
     }
     let since = world.clock.now();
-    let source = if cluster.instance.value.spec.hosting.is_hosted() {
-        source(cluster)
-    } else {
-        external::backups::source(&world.clusters(), &cluster.instance.value, cluster.status).await
+    // During a migration, the source is backed up for as long as no hosted member serves.
+    let source = match source(cluster) {
+        Some(hosted) => Some(hosted),
+        None => external::backups::source(&world.clusters(), cluster).await,
     };
     let taken = match source {
         Some(source) => match log_in(world, &snapshot, &source.target).await? {

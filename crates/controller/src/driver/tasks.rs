@@ -2,7 +2,7 @@
 
 use std::{sync::Arc, time::Duration};
 
-use cetcd_core::{Backoff, InstanceId, epoch::Leadership};
+use cetcd_core::{Backoff, Instance, InstanceId, epoch::Leadership, network::OnKubernetes};
 use cetcd_driver::{Next, Task};
 use cetcd_store::view::View;
 use tracing::Instrument;
@@ -20,6 +20,20 @@ const LONGEST_BRIEF_PAUSE: Duration = Duration::from_millis(100);
 
 /// The longest pause of a backup controller. A change of its records wakes it earlier.
 const LONGEST_INTERVAL: Duration = Duration::from_secs(600);
+
+/// Decides the reconciler and the runtime of an instance. A migration changes it, and the instance's tasks are then replaced.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Home {
+    pub is_hosted: bool,
+    pods: Option<OnKubernetes>,
+}
+
+impl Home {
+    pub fn of(instance: &Instance) -> Self {
+        let hosting = &instance.spec.hosting;
+        Self { is_hosted: hosting.is_hosted(), pods: hosting.pods().cloned() }
+    }
+}
 
 pub(super) enum AnyReconciler {
     Hosted(Box<Reconciler>),
@@ -44,11 +58,15 @@ impl AnyReconciler {
 
 pub(super) struct Reconciling {
     pub reconciler: AnyReconciler,
+    pub home: Option<Home>,
     pub pace: Arc<Pace>,
 }
 
 impl Task for Reconciling {
     async fn step(&mut self) -> Next {
+        if self.pace.has_moved(self.reconciler.id(), self.home.as_ref()) {
+            return Next::Done;
+        }
         let span = tracing::trace_span!(target: "cetcd::trace", "reconcile", instance = %self.reconciler.id());
         match self.reconciler.reconcile().instrument(span).await {
             Ok(outcome) => self.pace.after(&outcome),
@@ -61,12 +79,16 @@ impl Task for Reconciling {
 
 pub(super) struct BackingUp {
     pub controller: BackupController,
+    pub home: Option<Home>,
     pub leadership: Arc<dyn Leadership>,
     pub pace: Arc<Pace>,
 }
 
 impl Task for BackingUp {
     async fn step(&mut self) -> Next {
+        if self.pace.has_moved(self.controller.id(), self.home.as_ref()) {
+            return Next::Done;
+        }
         match while_leading(self.leadership.as_ref(), self.controller.reconcile()).await {
             Ok(BackupOutcome::Gone) => Next::Done,
             Ok(BackupOutcome::Acted) => self.pace.after(&Reconciled::Acted),
@@ -93,6 +115,11 @@ pub(super) struct Pace {
 }
 
 impl Pace {
+    /// Whether the instance exists and no longer has the `home` that its task was made for.
+    pub fn has_moved(&self, id: &InstanceId, home: Option<&Home>) -> bool {
+        self.view.instance(id).is_some_and(|known| home != Some(&Home::of(&known.value)))
+    }
+
     /// Calls `log` unless the error is a lost race or is logged elsewhere.
     fn after_error(&self, error: &Error, log: impl FnOnce()) -> Next {
         match error {

@@ -9,16 +9,20 @@ use cetcd_core::{
 use futures::future::join_all;
 
 use super::ExternalSupport;
-use crate::backups::Source;
+use crate::backups::{Cluster, Source};
 
 /// Chooses a follower that serves now, or else the leader.
-pub(crate) async fn source(clusters: &Clusters, instance: &Instance, status: &Status) -> Option<Source> {
-    let attachment = instance.spec.hosting.external()?;
+pub(crate) async fn source(clusters: &Clusters, seen: &Cluster<'_>) -> Option<Source> {
+    let (instance, status) = (&seen.instance.value, seen.status);
+    let attachment = instance.spec.attachment()?;
     let cluster_id = attachment.cluster_id;
+    let of_migration = seen.observed.source.serving.iter().map(|contact| &contact.url);
+    let urls: Vec<&String> =
+        status.of_attached(attachment).into_iter().flat_map(|external| &external.serving).chain(of_migration).collect();
     let cluster = clusters.targets.external(instance).await;
     let cluster =
         cluster.inspect_err(|error| tracing::warn!(instance = %instance.id, %error, "cannot take a snapshot"));
-    let targets = cluster.ok()?.targets(&status.of_attached(attachment)?.serving);
+    let targets = cluster.ok()?.targets(urls);
     let probes = join_all(targets.iter().map(|target| clusters.reader.probe(target))).await;
     let serving = targets.into_iter().zip(probes).filter_map(|(target, probed)| Some((target, probed.ok()?)));
     let voters = serving.filter(|(_, member)| member.cluster_id == cluster_id && !member.learner);
@@ -34,16 +38,17 @@ pub(crate) async fn source(clusters: &Clusters, instance: &Instance, status: &St
 }
 
 /// Returns the snapshot with the version that its restore test runs. An external cluster may run a version that this
-/// service does not have. An installed version is preferred to one that needs a download.
+/// service does not have, and its snapshots outlast a migration. An installed version is preferred to a download.
 pub(crate) fn for_restore_test(
     support: &ExternalSupport,
     instance: Option<&Instance>,
+    status: &Status,
     snapshot: &Snapshot,
 ) -> Snapshot {
     let mut snapshot = snapshot.clone();
-    let attachment = instance.and_then(|instance| instance.spec.hosting.external());
-    if let (Some(attachment), Some(contents)) = (attachment, &mut snapshot.contents) {
-        let choices = match attachment.restore_tests {
+    let instance = instance.filter(|instance| instance.spec.attachment().is_some() || status.migration.is_some());
+    if let (Some(instance), Some(contents)) = (instance, &mut snapshot.contents) {
+        let choices = match instance.spec.hosting.pods() {
             Some(_) => vec![support.images.clone()],
             None => vec![support.installer.installed(), support.installer.available()],
         };

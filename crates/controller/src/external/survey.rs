@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use cetcd_cluster::{
     AlarmKind, ClientUrl, ClusterMember, ClusterReader, Error, MemberStatus, Target,
-    external::{ExternalCluster, gauge},
+    external::{ExternalCluster, quota},
 };
 use cetcd_core::{
     clock::is_over,
@@ -108,11 +108,6 @@ impl Surveyor {
         }
         self.are_details_current = true;
     }
-}
-
-#[expect(clippy::cast_possible_truncation, clippy::cast_sign_loss, reason = "a positive number of bytes")]
-fn quota(metrics: &str) -> Option<u64> {
-    gauge(metrics, "etcd_server_quota_backend_bytes").filter(|bytes| *bytes >= 1.0).map(|bytes| bytes as u64)
 }
 
 struct Checked {

@@ -7,6 +7,7 @@ use crate::{
     Instance, Status,
     action::Action,
     certificates::Handover,
+    migration::MigrationStep,
     reason::{Fact, Reason},
 };
 
@@ -35,10 +36,22 @@ pub fn of_action(
         Action::LatchCluster { cluster_id } => event(EventKind::ClusterFormed).detail(format!("{cluster_id:x}")),
         Action::RestartMembers { ordinals } => several(EventKind::MemberRestarted, ordinals),
         Action::MoveClients { ordinal } => about(EventKind::MemberRestarted, *ordinal),
-        Action::AddToCluster { ordinal } => about(EventKind::MemberAdded, *ordinal),
+        Action::AddToCluster { ordinal } | Action::Migrate(MigrationStep::Add { ordinal }) => {
+            about(EventKind::MemberAdded, *ordinal)
+        }
         Action::JoinMember { ordinal } => about(EventKind::MemberJoined, *ordinal),
-        Action::PromoteMember { ordinal, .. } => about(EventKind::MemberPromoted, *ordinal),
-        Action::RemoveFromCluster { ordinal, .. } => about(EventKind::MemberRemoved, *ordinal),
+        Action::PromoteMember { ordinal, .. } | Action::Migrate(MigrationStep::Promote { ordinal, .. }) => {
+            about(EventKind::MemberPromoted, *ordinal)
+        }
+        Action::RemoveFromCluster { ordinal, .. } | Action::Migrate(MigrationStep::Withdraw { ordinal, .. }) => {
+            about(EventKind::MemberRemoved, *ordinal)
+        }
+        Action::Migrate(MigrationStep::RemoveSource { id }) => {
+            event(EventKind::MemberRemoved).detail(format!("{id:x}"))
+        }
+        Action::Migrate(MigrationStep::MoveLeader { from, to }) => {
+            event(EventKind::LeaderMoved).detail(format!("{from:x} → {to:x}"))
+        }
         Action::RemoveStranger { id } => warning(EventKind::MemberRemoved).detail(format!("{id:x}")),
         Action::PutPeerUrlBack { ordinal, url, .. } => warning(EventKind::PeerUrlPutBack).member(*ordinal).detail(url),
         Action::MoveLeader { from, to, .. } => about(EventKind::LeaderMoved, *to).detail(format!("{from} → {to}")),
@@ -112,9 +125,11 @@ pub fn of_action(
         | Action::TakeFinalBackup
         | Action::RecordHibernation { .. }
         | Action::ShutDownMembers { .. }
+        | Action::Migrate(_)
         | Action::RemoveEndpoint
         | Action::StopMembers { .. }
         | Action::RemoveMembers { .. }
+        | Action::Release
         | Action::Forget => return None,
     })
 }

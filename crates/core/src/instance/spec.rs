@@ -14,6 +14,7 @@ use crate::{
     EtcdVersion,
     external::Attachment,
     hibernation::Hibernate,
+    migration::Migration,
     network::OnKubernetes,
     operation::{Operation, Pause},
     owner::Owner,
@@ -35,7 +36,7 @@ pub struct Spec {
     /// Requests that cannot be withdrawn. A cancel keeps them.
     #[serde(flatten)]
     pub requests: Requests,
-    /// Where the members run. Only the endpoints and credentials of an external cluster can change.
+    /// Where the members run. Only a migration and new credentials for an external cluster change it.
     #[serde(flatten)]
     pub hosting: Hosting,
 }
@@ -136,8 +137,22 @@ pub struct Requests {
     /// The last requested restore. The status says whether it has finished.
     #[serde(default)]
     pub restore: Option<Restore>,
+    /// The open migration from an attached cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub migration: Option<Box<Migration>>,
     /// The instance is being deleted.
     pub deleting: bool,
+    /// The owner has stored the files of a release and confirmed it. This does not set `deleting`, because a control plane
+    /// that does not know this field would then delete the members.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub releasing: bool,
+}
+
+impl Requests {
+    /// Whether the instance is being deleted or released.
+    pub fn is_leaving(&self) -> bool {
+        self.deleting || self.releasing
+    }
 }
 
 /// Where the members of an instance run.
@@ -275,6 +290,11 @@ impl Spec {
     pub fn is_same_but_for_meta(&self, other: &Self) -> bool {
         let Self { meta: _, cluster, requests, hosting } = self;
         (cluster, requests, hosting) == (&other.cluster, &other.requests, &other.hosting)
+    }
+
+    /// How the members that cetcd does not run are reached: those of an external cluster, or of the source of a migration.
+    pub fn attachment(&self) -> Option<&Attachment> {
+        self.hosting.external().or_else(|| self.requests.migration.as_ref().map(|migration| &migration.source))
     }
 
     /// The bytes that one member may keep on disk.

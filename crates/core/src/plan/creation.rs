@@ -1,20 +1,23 @@
 //! The beginning and the end of an instance: up to the moment when its cluster has an ID, and its deletion.
 
-use super::{Action, Fact, Inputs, ObservedMember, Plan, Process, certificates, internet, restart, unresponsive};
+use super::{
+    Action, Fact, Inputs, Observed, ObservedMember, Plan, Process, certificates, internet, restart, unresponsive,
+};
 use crate::{Instance, Status, membership::founded_cluster, slots::slots, status::Lack};
 
 /// Nothing that serves a client or runs may be left when its data goes, and nothing at all when the records go.
 pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
-    if !inputs.instance.spec.requests.deleting {
-        return None;
-    }
-    let observed = inputs.observed;
+    inputs.instance.spec.requests.deleting.then(|| dismantle(inputs.observed).because(Fact::IsDeleted))
+}
+
+/// The next step that removes the endpoint and the members, or [`Action::Forget`] once nothing is left.
+pub(super) fn dismantle(observed: &Observed) -> Action {
     let ordinals = |wanted: &dyn Fn(&ObservedMember) -> bool| -> Vec<u32> {
         observed.members.iter().filter(|m| wanted(m)).map(|m| m.ordinal).collect()
     };
     let running = ordinals(&|m| m.process == Process::Running);
     let left = ordinals(&|m| m.footprint || m.process != Process::Absent);
-    let action = match (observed.endpoint.routed, running.is_empty(), left.is_empty()) {
+    match (observed.endpoint.routed, running.is_empty(), left.is_empty()) {
         (true, _, _) => Action::RemoveEndpoint,
         (_, false, _) => Action::StopMembers { ordinals: running },
         (_, _, false) => match ordinals(&|m| m.process == Process::Unknown).first() {
@@ -22,8 +25,7 @@ pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
             None => Action::RemoveMembers { ordinals: left },
         },
         _ => Action::Forget,
-    };
-    Some(action.because(Fact::IsDeleted))
+    }
 }
 
 /// Leaves the members alone after a failed restore left them without usable data.

@@ -43,7 +43,12 @@ pub(super) fn join_blindly(inputs: &Inputs<'_>) -> Option<Plan> {
 
 /// A member on record that the cluster does not list: it was never added, or it was removed. What a removed one
 /// left goes first, so that it can never come back with it.
-fn outside(inputs: &Inputs<'_>, record: &MemberRecord, member: Option<&ObservedMember>, kept: bool) -> Option<Plan> {
+pub(super) fn outside(
+    inputs: &Inputs<'_>,
+    record: &MemberRecord,
+    member: Option<&ObservedMember>,
+    kept: bool,
+) -> Option<Plan> {
     let ordinal = record.ordinal;
     let (ordinals, because) = (vec![ordinal], Fact::NotInCluster { ordinal });
     if may_be_listed_elsewhere(inputs, record, member) {

@@ -4,8 +4,8 @@ use Scope::{Any, External, Hosted};
 
 use super::{
     Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, external, hibernation,
-    internet, jobs, maintenance, membership, nodes, objects, peer_urls, recovery, requested, restart, restore,
-    rollback, rolling, space, unresponsive,
+    internet, jobs, maintenance, membership, migration, nodes, objects, peer_urls, recovery, release, requested,
+    restart, restore, rollback, rolling, space, unresponsive,
 };
 use crate::instance::Hosting;
 
@@ -92,6 +92,14 @@ pub const RULES: &[Rule] = &[
         "解除接入外部集群：删除其记录和凭证。集群继续运行。",
         external::detach,
     ),
+    // Before the deletion: released members belong to their owner, whatever an older store says.
+    rule(
+        "release",
+        Hosted,
+        "Releasing the instance: deleting its records. The members and the endpoint keep running.",
+        "移交实例：删除其记录。成员和入口继续运行。",
+        release::hand_over,
+    ),
     // A dead member of an instance that is deleted stays dead.
     rule(
         "delete",
@@ -141,6 +149,21 @@ pub const RULES: &[Rule] = &[
         "Recording the new addresses of Services that were recreated.",
         "记录重建后的 Service 的新地址。",
         objects::follow_addresses,
+    ),
+    rule(
+        "abort-migration",
+        Hosted,
+        "Aborting the migration: removing the hosted members from the source cluster, which is then external again.",
+        "中止迁移：将托管成员移出源集群，之后实例重新成为外部集群。",
+        migration::abort,
+    ),
+    // No later rule is asked while the source has members.
+    rule(
+        "migrate",
+        Hosted,
+        "Migrating an attached cluster: joining it with hosted members, and removing its own members on request.",
+        "迁移已接入的集群：让托管成员加入该集群，并按请求移除其原有成员。",
+        migration::run,
     ),
     // Otherwise an empty cluster would be bootstrapped, or members with different data would be started.
     rule(
@@ -403,6 +426,13 @@ pub const RULES: &[Rule] = &[
         "Waiting until the next member can be restarted safely.",
         "等待可以安全地重启下一个成员。",
         rolling::unfinished,
+    ),
+    rule(
+        "complete-migration",
+        Hosted,
+        "Completing the migration: moving the members to their own peer addresses and peer CA.",
+        "完成迁移：让成员改用自己的 peer 地址和 peer CA。",
+        migration::complete,
     ),
     rule(
         "rotate-ca",

@@ -244,6 +244,8 @@ facts! {
     NotMonitored "metrics are not being collected from every member yet" / "尚未采集全部成员的监控指标",
     NoBackupPolicy "the instance has no backup policy yet" / "实例尚无备份策略",
     IsDeleted "the instance is being deleted" / "实例正在删除",
+    ReleaseRequested "the instance is being released" / "实例正在移交",
+    MembersReleased "the members were released and belong to their owner" / "成员已移交给其所有者",
 
     // The member list.
     MembersNotListed "the cluster did not return its member list" / "集群未返回成员列表",
@@ -543,6 +545,7 @@ facts! {
         "public access was turned off before the public address could be opened" / "公网地址尚未打开，公网访问即被关闭",
     Cancelled "cancelled on request, so the instance reverts to its previous configuration" / "已按请求取消，实例将恢复到变更之前的状态",
     InstanceDeleted "the instance was deleted" / "实例已删除",
+    InstanceReleased "the instance was released" / "实例已移交",
     SnapshotDeleted "the snapshot was deleted" / "快照已删除",
     RestoreRefused { error: String } "{error}. No data was replaced" / "{error}。未替换任何数据",
     NewInstanceHasNoData { error: String, id: String }
@@ -554,6 +557,47 @@ facts! {
     CreationAwaitsBinaries { version: EtcdVersion, id: String }
         "the creation continues automatically once etcd {version} can be installed. To give up, run `cetcd delete {id}`"
         / "etcd {version} 可以安装后，创建会自动继续。如需放弃，请执行 `cetcd delete {id}`",
+
+    // Migration.
+    JoinsSource { ordinal: u32 }
+        "member {ordinal} has not joined the source cluster yet" / "成员 {ordinal} 尚未加入源集群",
+    SourceUnreachable { error: String }
+        "no member of the source cluster passes a health check: {error}" / "源集群没有成员通过健康检查：{error}",
+    SourceMemberDown { name: String } "the source's member {name} is down" / "源集群的成员 {name} 已停止服务",
+    SourceHasLearner { name: String }
+        "the source's member {name} is a learner, and etcd allows only one. Promote or remove it"
+        / "源集群的成员 {name} 是 learner，而 etcd 只允许一个 learner。请将其提升或移除",
+    SourceHasAlarm
+        "the cluster has a NOSPACE or CORRUPT alarm. Fix its cause and disarm it with etcdctl, or abort the migration"
+        / "集群存在 NOSPACE 或 CORRUPT 告警。请排除原因并用 etcdctl 解除告警，或中止迁移",
+    SourceHasNotConnected { ordinal: u32, url: String }
+        "the source has not connected to member {ordinal} at {url} yet. If this takes more than a minute, check the routes and firewalls from the source's machines"
+        / "源集群尚未通过 {url} 连接到成员 {ordinal}。若超过一分钟仍未连通，请检查源集群各机器的路由和防火墙",
+    SourceIsGone { id: String }
+        "the source has no voting members left. Run `cetcd migrate finish {id} --force`"
+        / "源集群已没有投票成员。请执行 `cetcd migrate finish {id} --force`",
+    SourceLeads "the leader is a member of the source" / "Leader 仍是源集群的成员",
+    SourceIsReplaced { name: String }
+        "the migration is finishing, and the source's member {name} is still in the cluster"
+        / "迁移正在完成，而源集群的成员 {name} 仍在集群中",
+    SourceIsRemoved "all members of the source have been removed" / "源集群的成员已全部移除",
+    AwaitsSource "the migration is waiting for the source cluster" / "迁移正在等待源集群",
+    AwaitsHostedMembers "the migration is waiting for the hosted members" / "迁移正在等待托管成员",
+    AwaitsHostedVoters
+        "the source's members stay until every hosted member serves as a voter"
+        / "所有托管成员都以投票成员身份提供服务之后，才会移除源集群的成员",
+    AwaitsRoomToJoin "no other hosted member can join yet" / "暂时无法加入更多托管成员",
+    RemovalCostsQuorum
+        "the next member cannot be removed until more voting members are up" / "需要更多投票成员恢复后，才能移除下一个成员",
+    MigrationHasNoQuorum
+        "neither the source's members nor the hosted members serve. Check both sides and the link between them"
+        / "源集群的成员和托管成员都无法提供服务。请检查双方及其之间的网络",
+    MigrationIsAborted "the migration is being aborted" / "迁移正在中止",
+    AbortCanBeForced { id: String }
+        "if the source is lost for good, `cetcd migrate finish {id} --force` keeps the hosted members' data, and `cetcd migrate abort {id} --force` deletes it"
+        / "若源集群已彻底丢失，可用 `cetcd migrate finish {id} --force` 保留托管成员的数据，或用 `cetcd migrate abort {id} --force` 删除这些数据",
+    OvertakenByMigration
+        "the task was ended by a request to abort or finish the migration" / "任务因中止或完成迁移的请求而结束",
 
     // Monitoring.
     PrometheusMissing { id: String } "Prometheus instance {id} does not exist" / "Prometheus 实例 {id} 不存在",

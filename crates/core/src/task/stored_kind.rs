@@ -14,7 +14,16 @@ struct Stored {
 
 #[expect(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
 pub fn serialize<S: Serializer>(kind: &TaskKind, serializer: S) -> Result<S::Ok, S::Error> {
-    let exact_kind = matches!(kind, TaskKind::HibernateInstance | TaskKind::WakeInstance).then_some(*kind);
+    let exact_kind = matches!(
+        kind,
+        TaskKind::HibernateInstance
+            | TaskKind::WakeInstance
+            | TaskKind::StartMigration
+            | TaskKind::FinishMigration
+            | TaskKind::AbortMigration
+            | TaskKind::ReleaseInstance
+    )
+    .then_some(*kind);
     let kind = if exact_kind.is_some() { TaskKind::ModifyConfiguration } else { *kind };
     Stored { kind, exact_kind }.serialize(serializer)
 }

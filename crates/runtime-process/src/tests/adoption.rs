@@ -46,6 +46,21 @@ async fn quick_ends_are_counted_anew_once_a_member_is_started_with_something_els
 }
 
 #[tokio::test]
+async fn released_member_keeps_running_and_is_never_adopted() {
+    let mut fixture = Fixture::new(RUNS).await;
+    fixture.ensure().await;
+    let pid = fixture.pid();
+    for _ in 0..2 {
+        fixture.members.release(&instance()).await.unwrap();
+        assert!(fixture.members.members().is_empty());
+        fixture.reopen().await;
+        let seen = fixture.members.observe(&instance()).await.unwrap();
+        assert!(seen.released && seen.members.is_empty() && fixture.members.members().is_empty());
+        assert_eq!(fixture.pid(), pid);
+    }
+}
+
+#[tokio::test]
 async fn the_end_of_an_adopted_process_is_reported() {
     let mut fixture = Fixture::new(RUNS).await;
     fixture.ensure().await;

@@ -251,7 +251,9 @@ fn spec() -> MemberSpec {
         advertised: Vec::new(),
         initial_cluster: String::new(),
         token: String::new(),
+        migration: None,
         certificates: MemberCertificates {
+            peer_client: String::new(),
             ca: "ca".to_owned(),
             peer_ca: "peer ca".to_owned(),
             server: pair("server"),

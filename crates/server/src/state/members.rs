@@ -2,12 +2,17 @@
 
 use std::path::Path;
 
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, release::MARKER_FILE};
 
-/// The instances that have at least one member in `dir`.
+/// The instances that have at least one member in `dir` and were not released.
 pub fn instances_in(dir: &Path) -> Vec<InstanceId> {
     let ids = names(&dir.join("runtime/members")).into_iter().filter_map(|name| InstanceId::parse(&name));
-    ids.filter(|id| !ordinals_in(dir, id).is_empty()).collect()
+    ids.filter(|id| !ordinals_in(dir, id).is_empty() && !is_released(dir, id)).collect()
+}
+
+/// Whether the instance's members in `dir` were released to their owner.
+pub fn is_released(dir: &Path, id: &InstanceId) -> bool {
+    dir.join("runtime/members").join(id.as_str()).join(MARKER_FILE).exists()
 }
 
 /// The members of one instance in `dir`, in ascending order.

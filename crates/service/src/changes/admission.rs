@@ -18,7 +18,10 @@ use cetcd_store::{
 };
 
 use super::commit::store_error;
-use crate::{Context, Service, handlers::lookup::being_deleted};
+use crate::{
+    Context, Service,
+    handlers::{instances::release::being_released, lookup::being_deleted},
+};
 
 /// How a request relates to a task that may be open.
 #[derive(Debug, Clone, Default)]
@@ -35,6 +38,8 @@ pub(crate) enum Intent {
     PodSettings,
     /// It replaces a failing task of this kind, which ends with this reason.
     Corrects(TaskKind, Fact),
+    /// It aborts or finishes a migration, and replaces any open task, which ends with this reason.
+    Supersedes(Fact),
     /// It replaces a user's CA that has expired. No task can finish before that.
     ReplacesExpiredCa,
     /// It hibernates or wakes the instance, and replaces an open task that does either.
@@ -117,6 +122,9 @@ impl Service {
     /// view must have reached the instance's revision, unless the request is a rescue.
     pub(crate) fn admit(&self, context: &Context, gate: Gate, wanted: &Spec) -> Result<(Admission, Txn), Error> {
         let Gate { instance, intent, open, is_withdrawn, txn } = gate;
+        if instance.spec.requests.releasing {
+            return Err(being_released(&instance.id));
+        }
         let is_rescue = matches!(intent, Intent::Rescue(_));
         if is_rescue && instance.spec.requests.deleting {
             return Err(being_deleted(&instance.id));
@@ -145,6 +153,7 @@ impl Service {
                 if wanted.cluster.hibernate.is_some() { Fact::HibernationRequested } else { Fact::WakeRequested }
             }
             Intent::Corrects(kind, why) if is_stuck(kind) => why,
+            Intent::Supersedes(why) => why,
             // Cancelling a change of attributes reverts the password, so a password cannot join one.
             Intent::Password { .. } if is_stuck(TaskKind::ModifyAttribute) => Fact::OvertakenByPassword,
             Intent::Password { auth_is_on } if task.kind != TaskKind::ModifyAttribute => {
@@ -199,11 +208,15 @@ fn could_block(task: &Task, rescue: Rescue) -> bool {
         TaskKind::RestoreRemoteSnapshot => rescue == Rescue::Recover,
         TaskKind::CreateInstance
         | TaskKind::DeleteInstance
+        | TaskKind::ReleaseInstance
         | TaskKind::RecoverInstance
         | TaskKind::CreateSnapshot
         | TaskKind::RotateCredentials
         | TaskKind::DisableInternet
-        | TaskKind::WakeInstance => false,
+        | TaskKind::WakeInstance
+        | TaskKind::StartMigration
+        | TaskKind::FinishMigration
+        | TaskKind::AbortMigration => false,
     }
 }
 

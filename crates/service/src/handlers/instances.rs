@@ -13,6 +13,7 @@ pub(crate) mod parameters;
 pub(crate) mod pods;
 mod protection;
 pub(crate) mod recover;
+pub(crate) mod release;
 pub(crate) mod resize;
 pub(crate) mod runtimes;
 pub(crate) mod settings;

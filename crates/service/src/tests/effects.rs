@@ -163,6 +163,9 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         (_, "ChargeType") => vec![(configure, json!({ "ChargeType": "POSTPAID_BY_HOUR" }))],
         _ => Vec::new(),
     };
+    if action == "ReleaseEtcdInstance" {
+        release::make_releasable(&world.bench, &world.id).await;
+    }
     for (action, parameters) in earlier {
         world.prepare(action, &parameters).await;
     }
@@ -180,6 +183,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "SnapshotPolicyName" => json!({ "SnapshotPolicyName": "gone" }),
         "NewInstance" => json!({ "NewInstance": {} }),
         "AllowedNetworks" => networks,
+        "PeerAddress" => json!({ "PeerAddress": "192.0.2.10" }),
         "ClientCa" => json!({ "ClientCa": user_ca::input() }),
         "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),
         "UseApi" => json!({ "UseApi": 1 }),
@@ -264,8 +268,12 @@ async fn effects_that_need_an_allow_match_the_access_matrix() {
                 _ => policy("allow", "*", &format!("qcs::cetcd:::instance/{}", world.id)),
             };
             let answer = world.send_as(&[&document], info.name, &request).await;
-            assert!(answer.is_ok() || is_refusal(&answer), "{row:?}: {answer:?}");
-            row.push(if answer.is_ok() { word } else { "-" });
+            // A migration needs a real source. Its permissions are checked before it refuses this hosted instance.
+            let lacks_source =
+                |error: &Error| info.name == "StartEtcdMigration" && error.code() == Code::UnsupportedOperation;
+            let is_allowed = answer.as_ref().err().is_none_or(lacks_source);
+            assert!(is_allowed || is_refusal(&answer), "{row:?}: {answer:?}");
+            row.push(if is_allowed { word } else { "-" });
         }
         found.insert(row);
     }

@@ -11,7 +11,7 @@ use serde_json::{Value, json};
 use super::{authorize::call_with, effects::leaves, *};
 
 /// An attached cluster of one healthy member.
-async fn attached() -> (Bench, InstanceId) {
+pub(super) async fn attached() -> (Bench, InstanceId) {
     let (bench, url) = (Bench::new().await, "http://192.0.2.1:2379".to_owned());
     let attachment = Attachment {
         endpoints: vec![url.clone()],
@@ -42,13 +42,14 @@ async fn attached() -> (Bench, InstanceId) {
     (bench, id)
 }
 
-async fn send(bench: &Bench, id: &InstanceId, action: &str, parameters: Value) -> Result<Value, Error> {
+pub(super) async fn send(bench: &Bench, id: &InstanceId, action: &str, parameters: Value) -> Result<Value, Error> {
     call_with(bench, &context(), cetcd_api::find(action).unwrap(), id, &parameters).await
 }
 
 /// The changing actions that are not refused outright. Add one only if it cannot change an external cluster, or if it is the
 /// owner's request for one specific change.
-const ACCEPTED_CHANGES: &str = "CompactEtcdHistory CreateEtcdSilence CreateEtcdSnapshot CreateEtcdSnapshotPolicy \
+const ACCEPTED_CHANGES: &str = "AbortEtcdMigration FinishEtcdMigration StartEtcdMigration \
+    CompactEtcdHistory CreateEtcdSilence CreateEtcdSnapshot CreateEtcdSnapshotPolicy \
     DefragmentEtcdMembers DeleteEtcdInstance DeleteEtcdKey DeleteEtcdSilence DeleteEtcdSnapshot DeleteEtcdSnapshotPolicy \
     DisableEtcdInstanceDeletionProtection DisarmEtcdAlarm EnableEtcdInstanceDeletionProtection ModifyEtcdAttachment \
     ModifyEtcdAttribute ModifyEtcdSnapshotPolicy ModifyEtcdSnapshotRetention RestoreEtcdSnapshot RevokeEtcdLease \

@@ -27,6 +27,7 @@ mod inspect;
 mod instances;
 mod internet;
 mod metrics;
+mod migration;
 mod offers;
 mod operations;
 mod ownership;
@@ -35,6 +36,7 @@ mod presets;
 mod prometheus;
 mod quota;
 mod recover;
+mod release;
 mod restore;
 mod rotate;
 mod rpc_methods;
@@ -158,6 +160,7 @@ impl Bench {
             clusters: cluster.clusters(),
             writer: cluster,
             logs: Arc::clone(&clusters) as _,
+            sites: Some(Arc::new(release::Sites)),
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
             storage: Arc::new(Storage { snapshots: Vec::new(), transfers: Arc::clone(&transfers) }),

@@ -11,6 +11,7 @@ use cetcd_core::{
     InstanceId,
     instance::Internet,
     internet::{PublicAddress, has_certificates},
+    migration::Goal,
     observed::ObservedPublic,
 };
 use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
@@ -100,7 +101,13 @@ impl Endpoints for SimEndpoints {
 
     async fn remove(&self, instance: &InstanceId) -> Result<(), Error> {
         let apply = |state: &mut State| {
-            if !state.is_deleting(instance) && !state.is_replacing(instance) && !state.is_dormant(instance) {
+            let migration = state.audit.instances.get(instance).and_then(|one| one.spec.requests.migration.as_ref());
+            let is_aborted = migration.is_some_and(|open| matches!(open.goal, Goal::Abort | Goal::Abandon));
+            if !state.is_deleting(instance)
+                && !state.is_replacing(instance)
+                && !state.is_dormant(instance)
+                && !is_aborted
+            {
                 state.host.violations.push(format!("the endpoint of {instance} is closed though nobody deletes it"));
             }
             state.host.routes.remove(instance);

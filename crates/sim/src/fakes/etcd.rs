@@ -181,7 +181,7 @@ impl State {
             records.into_iter().flat_map(|(_, status)| &status.members).filter_map(|record| record.identity);
         let is_doubtful = known.any(|identity| identity.member_id == id && identity.learner);
         let votes = !is_doubtful && self.host.clusters.get(instance).is_some_and(|cluster| cluster.has_voter(id));
-        let wrong = is_wanted && votes && self.host.of(instance).any(is_sound);
+        let wrong = is_wanted && votes && self.host.of(instance).any(is_sound) && !self.host.has_source(instance);
         self.host.own_disruption(
             instance,
             wrong,
@@ -250,9 +250,20 @@ impl ClusterReader for SimEtcd {
     }
 
     async fn metrics(&self, target: &Target) -> Result<String> {
-        let apply = |state: &mut State| Self::member(state, target).map(|_| "etcd_server_has_leader 1\n".to_owned());
+        let apply = |state: &mut State| {
+            Self::member(state, target)?;
+            let up = state.host.of(&target.instance).filter(|(_, member)| member.is_up(state.now));
+            let round_trips = up
+                .filter_map(|(_, member)| member.data)
+                .map(|data| format!("etcd_network_peer_round_trip_time_seconds_sum{{To=\"{:x}\"}} 0.001\n", data.id));
+            Ok(std::iter::once("etcd_server_has_leader 1\n".to_owned()).chain(round_trips).collect::<String>())
+        };
         let fault = |_: &mut State| Self::unresponsive(target, "no answer in time");
         self.0.effect(format!("metrics {}", target.address()), apply, fault).await
+    }
+
+    async fn check_peer(&self, target: &Target) -> Result<()> {
+        Err(no_response(std::slice::from_ref(target)))
     }
 
     fn forget(&self, instance: &InstanceId) {

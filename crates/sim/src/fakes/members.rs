@@ -28,6 +28,7 @@ use crate::{
     gate::Weather,
     host::{Data, Making, Member, Run, cluster_id},
     jobs::Slow,
+    migration::FIRST_SOURCE_ORDINAL,
     sim::State,
 };
 
@@ -396,7 +397,9 @@ impl State {
         if self.outdated.contains(instance) {
             return;
         }
-        let running: Vec<(u32, &Member)> = self.host.of(instance).filter(|(_, member)| member.runs()).collect();
+        let belongs = |ordinal: u32| ordinal < FIRST_SOURCE_ORDINAL || self.host.is_listed_source(instance, ordinal);
+        let running: Vec<(u32, &Member)> =
+            self.host.of(instance).filter(|(ordinal, member)| member.runs() && belongs(*ordinal)).collect();
         let mut found = Vec::new();
         for (ordinal, member) in &running {
             let Some(launch) = &member.launch else { continue };
@@ -520,15 +523,18 @@ impl State {
                 .then(|| "the database file has a corrupt page".to_owned()),
             liveness: member.tracker.as_ref().map(Tracker::liveness),
         });
-        let members = members.map(|view| match self.unreachable.get(&(instance.clone(), view.ordinal)) {
-            Some(since) => {
-                MemberView::unknown(view.ordinal, Doubt::Unobserved { since: *since, error: "no heartbeat".to_owned() })
+        let members = members.filter(|view| view.ordinal < FIRST_SOURCE_ORDINAL).map(|view| {
+            match self.unreachable.get(&(instance.clone(), view.ordinal)) {
+                Some(since) => MemberView::unknown(
+                    view.ordinal,
+                    Doubt::Unobserved { since: *since, error: "no heartbeat".to_owned() },
+                ),
+                None => view,
             }
-            None => view,
         });
         let names = self.host.quarantined.get(instance).map(|kept| kept.keys().cloned().collect());
         let quarantine =
             QuarantineFolder { folder: "/quarantine".to_owned(), names: Some(names.unwrap_or_default()), room: None };
-        MembersView { members: members.collect(), unlisted: None, quarantine }
+        MembersView { members: members.collect(), unlisted: None, quarantine, released: false }
     }
 }

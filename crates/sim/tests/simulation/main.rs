@@ -9,6 +9,7 @@ mod deletions;
 mod executor_kit;
 mod hibernation;
 mod jobs;
+mod migration;
 mod one_broken_member;
 mod releases;
 mod replicas;

@@ -3,7 +3,7 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
-use cetcd_core::InstanceId;
+use cetcd_core::{InstanceId, release::MARKER_FILE};
 
 use super::{CREDENTIALS_FILE, KEY_FILE, STORE_FILE, exists, recover};
 use crate::sqlite::{mark, peek::Peek};
@@ -20,11 +20,13 @@ pub(super) fn first(dir: &Path) -> Result<Option<PathBuf>> {
     member(dir)
 }
 
-/// The folder of any member or Prometheus instance.
+/// The folder of any Prometheus instance, or of any member that was not released.
 pub(super) fn member(dir: &Path) -> Result<Option<PathBuf>> {
     for kind in ["members", "prometheus"] {
         for instance in entries(&dir.join("runtime").join(kind))? {
-            if let Some(member) = entries(&instance)?.into_iter().next() {
+            if !is_released(&instance)
+                && let Some(member) = entries(&instance)?.into_iter().next()
+            {
                 return Ok(Some(member));
             }
         }
@@ -37,7 +39,7 @@ pub(super) fn unknown_member(dir: &Path, store: &Peek) -> Result<Option<PathBuf>
     for folder in entries(&dir.join("runtime/members"))? {
         let name = folder.file_name().and_then(|name| name.to_str()).unwrap_or_default();
         let Some(id) = InstanceId::parse(name) else { continue };
-        if store.get(&records::instance_key(&id))?.is_some() {
+        if is_released(&folder) || store.get(&records::instance_key(&id))?.is_some() {
             continue;
         }
         for member in entries(&folder)? {
@@ -47,6 +49,11 @@ pub(super) fn unknown_member(dir: &Path, store: &Peek) -> Result<Option<PathBuf>
         }
     }
     Ok(None)
+}
+
+/// A released instance has no records, so its members say nothing about the store.
+fn is_released(instance: &Path) -> bool {
+    instance.join(MARKER_FILE).exists()
 }
 
 /// What is in the folder at `path`, by name; nothing where there is no such folder.

@@ -113,6 +113,20 @@ async fn members_that_an_unmarked_store_does_not_know_show_that_it_lost_records(
 }
 
 #[tokio::test]
+async fn released_members_are_no_sign_of_a_lost_store() {
+    for folder in [used("1").await, tempfile::tempdir().unwrap()] {
+        let instance = folder.path().join("runtime/members/etcd-abcd1234");
+        fs::create_dir_all(instance.join("0/data/member")).unwrap();
+        fs::write(instance.join(cetcd_core::release::MARKER_FILE), "").unwrap();
+        let mark = folder.path().join("cetcd.db-mark");
+        if mark.exists() {
+            fs::remove_file(mark).unwrap();
+        }
+        State::open(folder.path()).await.unwrap().store.close().await.unwrap();
+    }
+}
+
+#[tokio::test]
 async fn a_store_that_lost_the_end_of_its_log_is_refused_and_left_as_it_is() {
     let folder = used("1").await;
     let state = State::open(folder.path()).await.unwrap();

@@ -93,14 +93,12 @@ fn idle_member_gets_the_full_timeout_after_its_last_work() {
 
 #[test]
 fn status_names_the_next_step_and_its_time() {
-    for (world, text) in [
-        (with(unresponsive(2), 1, [3; 3]), "is frozen and will be restarted by 1970-01-12T13:46:45Z"),
-        (with(unresponsive(90), 1, [0, 0, 0]), "will not be restarted while it makes progress"),
-        (with(unresponsive(90), 1, [0, 0, 90]), "is busy. It will be restarted by 1970-01-12T14:15:10Z"),
-        (unresponsive(20), "will be restarted by 1970-01-12T13:47:20Z unless it recovers"),
-    ] {
-        assert!(members_healthy(&world).contains(text), "{}", members_healthy(&world));
-    }
+    let shows =
+        |world: World, text: &str| assert!(members_healthy(&world).contains(text), "{}", members_healthy(&world));
+    shows(with(unresponsive(2), 1, [3; 3]), "is frozen and will be restarted by 1970-01-12T13:46:45Z");
+    shows(with(unresponsive(90), 1, [0, 0, 0]), "will not be restarted while it makes progress");
+    shows(with(unresponsive(90), 1, [0, 0, 90]), "is busy. It will be restarted by 1970-01-12T14:15:10Z");
+    shows(unresponsive(20), "will be restarted by 1970-01-12T13:47:20Z unless it recovers");
 }
 
 #[test]

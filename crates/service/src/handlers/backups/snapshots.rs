@@ -24,7 +24,7 @@ use crate::{
     Context, Handler, Service,
     changes::commit::store_error,
     handlers::{
-        instances::hibernation::require_awake,
+        instances::{hibernation::require_awake, release::being_released},
         lookup::{being_deleted, well_formed},
     },
 };
@@ -47,6 +47,9 @@ impl Handler<CreateEtcdSnapshot> for Service {
             let id = &instance.id;
             if instance.spec.requests.deleting {
                 return Err(being_deleted(id));
+            }
+            if instance.spec.requests.releasing {
+                return Err(being_released(id));
             }
             if self.view.status(id).is_none_or(|status| status.cluster_id.is_none()) {
                 return Err(not_made(id));

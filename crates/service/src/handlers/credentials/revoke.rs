@@ -18,7 +18,10 @@ use jiff::SignedDuration;
 use super::certificates::{not_made, unusable};
 use crate::{
     Context, Handler, Service,
-    handlers::lookup::{being_deleted, time},
+    handlers::{
+        instances::release::being_released,
+        lookup::{being_deleted, time},
+    },
 };
 
 /// How long an answer waits for members to refuse the certificate.
@@ -107,6 +110,9 @@ impl Service {
         let id = &instance.id;
         if instance.spec.requests.deleting {
             return Err(being_deleted(id));
+        }
+        if instance.spec.requests.releasing {
+            return Err(being_released(id));
         }
         let status = self.view.status(id);
         let mut conditions = status.iter().flat_map(|status| &status.conditions);

@@ -72,7 +72,7 @@ impl RequestedCa {
 
 impl Service {
     /// Reads and checks the CA in the request's `parameter`.
-    pub(super) fn requested_ca(
+    pub(crate) fn requested_ca(
         &self,
         context: &Context,
         input: &EtcdCaInput,

@@ -20,6 +20,13 @@ impl Service {
         let mut members = self.view.status(&instance.id).map(|status| status.members.clone()).unwrap_or_default();
         members.retain(|member| matches!(member.phase, MemberPhase::Running | MemberPhase::Unhealthy));
         members.sort_by_key(|member| (member.phase != MemberPhase::Running, member.ordinal));
+        // Only the source serves until a hosted member has been promoted.
+        if let Some(source) = instance.spec.attachment()
+            && members.first().is_none_or(|member| member.phase != MemberPhase::Running)
+            && let Ok(cluster) = self.clusters.targets.external(instance).await
+        {
+            return Ok(cluster.targets(&source.endpoints));
+        }
         self.clusters.targets.resolve(instance, &members).await.map_err(|reason| unresponsive(&instance.id, &reason))
     }
 }

@@ -31,7 +31,7 @@ use crate::{
 };
 
 fn attachment_of<'a>(instance: &'a Instance, action: &str) -> Result<&'a Attachment, Error> {
-    instance.spec.hosting.external().ok_or_else(|| only_for_external(&instance.id, action))
+    instance.spec.attachment().ok_or_else(|| only_for_external(&instance.id, action))
 }
 
 impl Handler<AttachEtcdCluster> for Service {
@@ -44,7 +44,7 @@ impl Handler<AttachEtcdCluster> for Service {
         let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password } = request;
         self.require_quota(context).await?;
         let given = Given { endpoints, ca_cert, cert, key, user, password };
-        let Checked { attachment, secrets, version } = self.check_attachment(context, given).await?;
+        let Checked { attachment, secrets, version } = self.check_attachment(context, given, None).await?;
         let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(version) };
         (spec.meta.name, spec.meta.description) = (name, description.unwrap_or_default());
         // The size is only the default for an instance that is restored from this one's snapshots.
@@ -86,7 +86,7 @@ impl Handler<ModifyEtcdAttachment> for Service {
         let current = attachment_of(&known, "ModifyEtcdAttachment")?;
         let endpoints = endpoints.filter(|all| !all.is_empty()).unwrap_or_else(|| current.endpoints.clone());
         let given = Given { endpoints, ca_cert, cert, key, user, password };
-        let Checked { attachment, secrets, version } = self.check_attachment(context, given).await?;
+        let Checked { attachment, secrets, version } = self.check_attachment(context, given, Some(&known.id)).await?;
         self.retry(&instance_id, || async {
             let _alone = self.queues.enter(&instance_id).await;
             let stored = self.stored(context, &instance_id).await?;
@@ -96,7 +96,7 @@ impl Handler<ModifyEtcdAttachment> for Service {
             }
             let current = attachment_of(&stored.value, "ModifyEtcdAttachment")?;
             if current.cluster_id != attachment.cluster_id {
-                if request.accept_new_cluster != Some(true) {
+                if request.accept_new_cluster != Some(true) || instance.spec.hosting.is_hosted() {
                     return Err(another_cluster(current, &attachment));
                 }
                 // An operation that was requested for the old cluster must not run on the new one.
@@ -105,8 +105,13 @@ impl Handler<ModifyEtcdAttachment> for Service {
             }
             // Objects of earlier restore tests are removed from this namespace when the cluster is detached.
             let restore_tests = current.restore_tests.clone();
-            instance.spec.hosting = Hosting::External(Box::new(Attachment { restore_tests, ..attachment.clone() }));
-            instance.spec.cluster.version = version.clone();
+            let attachment = Attachment { restore_tests, ..attachment.clone() };
+            if let Some(migration) = &mut instance.spec.requests.migration {
+                migration.source = attachment;
+            } else {
+                instance.spec.hosting = Hosting::External(Box::new(attachment));
+                instance.spec.cluster.version = version.clone();
+            }
             let txn = Txn::new()
                 .when(Compare::mod_revision(records::instance_key(&instance.id), stored.revision))
                 .then(records::put_instance(&instance))
@@ -142,7 +147,7 @@ impl Handler<DisarmEtcdAlarm> for Service {
         request: DisarmEtcdAlarmRequest,
     ) -> Result<DisarmEtcdAlarmResponse, Error> {
         let instance = self.visible(context, &request.instance_id)?;
-        attachment_of(&instance, "DisarmEtcdAlarm")?;
+        instance.spec.hosting.external().ok_or_else(|| only_for_external(&instance.id, "DisarmEtcdAlarm"))?;
         let kind = match request.alarm {
             AlarmType::NoSpace => OperationKind::DisarmNoSpace,
             AlarmType::Corrupt => OperationKind::DisarmCorrupt,

@@ -141,14 +141,20 @@ fn certificates(secrets: &ExternalSecrets, now: Timestamp) -> Result<[Option<Val
 
 impl Service {
     /// Returns the attachment if the parameters are valid, the cluster serves, and the credentials allow a snapshot.
-    pub(super) async fn check_attachment(&self, context: &Context, given: Given) -> Result<Checked, Error> {
+    /// The members of `own` may be in the cluster, because that instance may be migrating it.
+    pub(super) async fn check_attachment(
+        &self,
+        context: &Context,
+        given: Given,
+        own: Option<&InstanceId>,
+    ) -> Result<Checked, Error> {
         let urls = endpoints(&given.endpoints)?;
         let secrets = secrets(given, urls.iter().any(|url| url.scheme == Scheme::Https))?;
         let [ca, client_certificate] = certificates(&secrets, context.now)?;
         let endpoints: Vec<String> = urls.iter().map(ToString::to_string).collect();
 
         // A temporary ID keeps these connections and their tokens apart from those of any instance.
-        let trial = Trial { service: self, id: InstanceId::draw(self.entropy.as_ref()) };
+        let trial = Trial { service: self, id: InstanceId::draw(self.entropy.as_ref()), own };
         let ExternalSecrets { ca: ca_pem, client, login } = secrets.clone();
         let (gate, credentials) = (Arc::clone(&self.clusters.gate), Credentials::new(ca_pem, client, login));
         let cluster = ExternalCluster::new(trial.id.clone(), &context.account, gate, credentials);
@@ -169,6 +175,7 @@ impl Service {
 struct Trial<'a> {
     service: &'a Service,
     id: InstanceId,
+    own: Option<&'a InstanceId>,
 }
 
 impl Drop for Trial<'_> {
@@ -241,7 +248,7 @@ impl Trial<'_> {
     /// The gate knows the addresses of hosted members, but not the other ways to them, such as a pod's own address.
     fn is_hosted_here(&self, member_name: &str) -> bool {
         let id = member_name.rsplit_once("-etcd-").and_then(|(id, _)| InstanceId::parse(id));
-        id.is_some_and(|id| self.service.view.instance(&id).is_some())
+        id.is_some_and(|id| Some(&id) != self.own && self.service.view.instance(&id).is_some())
     }
 }
 

@@ -13,7 +13,7 @@ use serde_json::Value;
 use crate::{Context, Screen, Service};
 
 /// The actions that read the cluster, or read or change only cetcd's own records.
-const HARMLESS: &[&str] = &[
+pub(crate) const HARMLESS: &[&str] = &[
     "CreateEtcdSilence",
     "CreateEtcdSnapshot",
     "CreateEtcdSnapshotPolicy",
@@ -31,6 +31,7 @@ const HARMLESS: &[&str] = &[
     "DescribeEtcdLeases",
     "DescribeEtcdMembers",
     "DescribeEtcdMetrics",
+    "DescribeEtcdMigration",
     "DescribeEtcdRoles",
     "DescribeEtcdSilences",
     "DescribeEtcdSnapshotPolicies",
@@ -48,12 +49,15 @@ const HARMLESS: &[&str] = &[
 
 /// The actions with which the owner requests one specific change of the cluster.
 const ON_REQUEST: &[&str] = &[
+    "AbortEtcdMigration",
     "CompactEtcdHistory",
     "DefragmentEtcdMembers",
     "DeleteEtcdKey",
     "DisarmEtcdAlarm",
+    "FinishEtcdMigration",
     "RevokeEtcdLease",
     "SetEtcdKey",
+    "StartEtcdMigration",
 ];
 
 /// The parameters of ModifyEtcdAttribute that concern only cetcd's own records.
@@ -62,24 +66,36 @@ const ATTRIBUTES: &[&str] = &["InstanceId", "Name", "Description", "EnableDelete
 impl Screen for Service {
     fn screen(&self, context: &Context, action: &ActionInfo, request: &impl Serialize) -> Result<(), Error> {
         let Target::Instance(parameter) = action.target else { return Ok(()) };
-        if HARMLESS.contains(&action.name) || ON_REQUEST.contains(&action.name) {
+        let applies = HARMLESS.contains(&action.name) || ON_REQUEST.contains(&action.name);
+        if applies && !action.changes {
             return Ok(());
         }
         let parameters = serde_json::to_value(request).map_err(|_| Error::internal())?;
         let instance = parameters[parameter].as_str().and_then(|id| self.find(context, id));
-        let Some(instance) = instance.filter(|instance| !instance.spec.hosting.is_hosted()) else { return Ok(()) };
+        let Some(instance) = instance else { return Ok(()) };
+        if instance.spec.hosting.is_hosted() {
+            return self.screen_migration(&instance, action, &parameters);
+        }
         let id = &instance.id;
         match action.name {
+            _ if applies => Ok(()),
             "RestoreEtcdSnapshot" if parameters["NewInstance"].is_null() => Err(in_place(id)),
             "RestoreEtcdSnapshot" => Ok(()),
+            "ReleaseEtcdInstance" => Err(not_released(id)),
             "ModifyEtcdAttribute" => {
-                let mut given = parameters.as_object().into_iter().flatten();
-                let other = given.find(|(name, value)| !ATTRIBUTES.contains(&name.as_str()) && !is_default(value));
-                other.map_or(Ok(()), |(name, _)| Err(not_for_external(id, &format!("`{name}`"))))
+                other_attribute(&parameters).map_or(Ok(()), |name| Err(not_for_external(id, &format!("`{name}`"))))
             }
             name => Err(not_for_external(id, name)),
         }
     }
+}
+
+/// The first parameter of a ModifyEtcdAttribute request that concerns more than cetcd's own records.
+pub(crate) fn other_attribute(parameters: &Value) -> Option<&str> {
+    let mut given = parameters.as_object().into_iter().flatten();
+    given
+        .find(|(name, value)| !ATTRIBUTES.contains(&name.as_str()) && !is_default(value))
+        .map(|(name, _)| name.as_str())
 }
 
 /// Some SDKs send such values for parameters that the caller did not set.
@@ -129,6 +145,18 @@ fn not_for_external(id: &InstanceId, what: &str) -> Error {
     )
 }
 
+fn not_released(id: &InstanceId) -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        format!(
+            "The instance `{id}` is {LABEL}, so it already runs without cetcd and ReleaseEtcdInstance does not apply. To detach it, run `cetcd delete {id}`."
+        ),
+        format!(
+            "实例 `{id}` 是外部集群，本来就不依赖 cetcd 运行，因此 ReleaseEtcdInstance 不适用。如需解除接入，请执行 `cetcd delete {id}`。"
+        ),
+    )
+}
+
 fn in_place(id: &InstanceId) -> Error {
     Error::new(
         Code::UnsupportedOperation,
@@ -142,7 +170,7 @@ fn in_place(id: &InstanceId) -> Error {
 }
 
 /// The refusal of an action for external clusters when the instance is hosted.
-pub(super) fn only_for_external(id: &InstanceId, action: &str) -> Error {
+pub(crate) fn only_for_external(id: &InstanceId, action: &str) -> Error {
     Error::new(
         Code::UnsupportedOperation,
         format!(

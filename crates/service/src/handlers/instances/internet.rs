@@ -127,8 +127,17 @@ impl Service {
         Ok(())
     }
 
+    /// Checks that the account can have `needed` more public ports, for the members of a migration.
+    pub(crate) fn require_peer_ports(&self, instance: &Instance, needed: usize) -> Result<(), Error> {
+        let holders = self.port_holders(&instance.id);
+        let used = holders.iter().filter(|other| other.account == instance.account).count();
+        let of_account = self.ports_per_account().map_or(usize::MAX, |limit| limit.saturating_sub(used));
+        let free = self.limits.public_ports.saturating_sub(holders.len()).min(of_account);
+        if needed > free { Err(too_few_ports(needed, free)) } else { Ok(()) }
+    }
+
     /// Makes an account's requests for public ports take turns, so that each one counts the ports of the earlier ones.
-    pub(super) async fn enter_port_queue(&self, context: &Context) -> OwnedMutexGuard<()> {
+    pub(crate) async fn enter_port_queue(&self, context: &Context) -> OwnedMutexGuard<()> {
         self.queues.enter(&format!("public-ports/{}", context.account)).await
     }
 
@@ -141,12 +150,17 @@ impl Service {
         }
     }
 
-    /// The other instances that have a public port, or are about to get one.
+    /// One entry for each public port that is in use or about to be, except for the public address of `id`.
     fn port_holders(&self, id: &InstanceId) -> Vec<Arc<Instance>> {
-        let mut others = self.view.instances_where(|other| other.id != *id && other.spec.hosting.is_process());
         let holds = |other: &InstanceId| self.view.status(other).is_some_and(|status| status.public.is_some());
-        others.retain(|other| other.spec.cluster.internet.is_some() || holds(&other.id));
-        others
+        let mut holders = Vec::new();
+        for other in self.view.instances_where(|other| other.spec.hosting.is_process()) {
+            let has_address = other.id != *id && (other.spec.cluster.internet.is_some() || holds(&other.id));
+            let peer_address = other.spec.requests.migration.as_ref().and_then(|open| open.peer_address);
+            let peer_ports = peer_address.map_or(0, |_| usize::from(other.spec.cluster.size));
+            holders.extend(std::iter::repeat_n(other, usize::from(has_address) + peer_ports));
+        }
+        holders
     }
 
     /// The URL of the instance's public address, if clients can connect to it.
@@ -248,6 +262,18 @@ fn no_port_left(ports: usize) -> Error {
             "All {ports} public ports are in use. Turn off public access for another instance, or extend the range in the server setting `internet.ports`."
         ),
         format!("{ports} 个公网端口均已被占用。请关闭其他实例的公网访问，或扩大服务配置 `internet.ports` 的范围。"),
+    )
+}
+
+fn too_few_ports(needed: usize, free: usize) -> Error {
+    Error::new(
+        Code::ResourceInsufficient,
+        format!(
+            "The migration needs one public port for each hosted member (needed: {needed}, available to this account: {free}). Use a smaller `Size`, or ask the server's operator to raise `internet.ports` or `limits.public_ports_per_account`."
+        ),
+        format!(
+            "迁移需要为每个托管成员分配一个公网端口（需要 {needed} 个，此账号可用 {free} 个）。请减小 `Size`，或联系服务运维人员调整配置项 `internet.ports` 或 `limits.public_ports_per_account`。"
+        ),
     )
 }
 

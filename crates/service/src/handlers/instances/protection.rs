@@ -11,6 +11,7 @@ use cetcd_api::{
 
 use cetcd_core::task::TaskKind;
 
+use super::release::being_released;
 use crate::{Context, Handler, Service};
 
 impl Handler<EnableEtcdInstanceDeletionProtection> for Service {
@@ -27,6 +28,9 @@ impl Handler<EnableEtcdInstanceDeletionProtection> for Service {
                     format!("Deletion protection cannot be turned on: the instance `{id}` is already being deleted."),
                     format!("实例 `{id}` 正在删除，无法再开启删除保护。"),
                 ));
+            }
+            if instance.spec.requests.releasing {
+                return Err(being_released(&instance.id));
             }
             instance.spec.meta.deletion_protection = true;
             Ok(())

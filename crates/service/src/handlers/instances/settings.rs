@@ -196,7 +196,7 @@ fn window(text: &str) -> Result<Option<OwnWindow>, Error> {
     })
 }
 
-fn too_short(least: u64) -> Error {
+pub(crate) fn too_short(least: u64) -> Error {
     Error::new(
         Code::InvalidParameterParam,
         format!(

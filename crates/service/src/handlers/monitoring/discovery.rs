@@ -46,7 +46,7 @@ impl Discovery for StoredTargets {
 impl StoredTargets {
     async fn members(&self, id: &PrometheusId, instance: &str) -> Option<Vec<Value>> {
         let instance = self.view.instance(&InstanceId::parse(instance)?)?.value;
-        if wanted_by(&instance) != Some(id.as_str()) || instance.spec.requests.deleting {
+        if wanted_by(&instance) != Some(id.as_str()) || instance.spec.requests.is_leaving() {
             return None;
         }
         // Where the Prometheus is one of ours, it is the owner's.

@@ -51,9 +51,10 @@ fn sentences(event: &Event) -> (&'static str, &'static str) {
         EventKind::MemberPromoted => {
             ("{member} has caught up and was promoted to a voting member.", "{member} 已追上数据并获得投票权。")
         }
-        EventKind::MemberRemoved if !detail.is_empty() => {
-            ("The unknown member {} was removed from the cluster.", "已将未知成员 {} 移出集群。")
-        }
+        EventKind::MemberRemoved if !detail.is_empty() => (
+            "The member {}, which cetcd does not run, was removed from the cluster.",
+            "已将不由 cetcd 运行的成员 {} 移出集群。",
+        ),
         EventKind::PeerUrlPutBack => {
             ("The peer URL of {member} was reset to {}.", "已将 {member} 的 peer URL 恢复为 {}。")
         }
@@ -185,7 +186,11 @@ fn task(language: Language, name: &str) -> &str {
         "defragment_members" => ["defragment members", "整理碎片"],
         "compact_history" => ["compact the history", "压缩历史版本"],
         "hibernate_instance" => ["hibernate the instance", "休眠实例"],
+        "release_instance" => ["release the instance", "移交实例"],
         "wake_instance" => ["wake the instance", "唤醒实例"],
+        "start_migration" => ["start the migration", "开始迁移"],
+        "finish_migration" => ["finish the migration", "完成迁移"],
+        "abort_migration" => ["abort the migration", "中止迁移"],
         "disarm_alarm" => ["disarm an alarm", "解除告警"],
         _ => [name, name],
     })

@@ -1,0 +1,122 @@
+// The part of the Configuration tab that starts, shows, finishes and aborts a migration.
+
+import { useState } from 'react'
+import { useT } from '../../i18n'
+import { Field } from '../../ui/Field'
+import { Input } from '../../ui/Input'
+import { Prose } from '../../ui/Prose'
+import { Table } from '../../ui/Table'
+import { Checkbox } from '../../ui/td'
+import { Editor, Setting, SettingGroup } from '../configuration/Setting'
+import { useShownInstance } from '../instance/context'
+import { Reason } from '../Reason'
+import { isExternal } from './external'
+import { isOpen } from './migration'
+import { StartMigration } from './StartMigration'
+import { useMigration } from './useMigration'
+
+export function MigrationGroup() {
+  const t = useT()
+  const instance = useShownInstance()
+  const migration = useMigration(instance.InstanceId)
+  const canStart = isExternal(instance)
+  if (!migration || (migration.State === 'none' && !canStart)) return null
+  const { State, Members, NextSteps } = migration
+  const canEnd = isOpen(State) && State !== 'finishing'
+  return (
+    <SettingGroup title={t('migration.title')}>
+      <Setting
+        title={t('migration.state')}
+        value={t.word('migration', State)}
+        note={
+          <>
+            {migration.Reason && (
+              <p>
+                <Reason text={migration.Reason} />
+              </p>
+            )}
+            {NextSteps.map((text) => (
+              <p key={text}>
+                <Prose text={text} />
+              </p>
+            ))}
+          </>
+        }
+        action={t('migration.start')}
+        editor={canStart && <StartMigration />}
+      />
+      {isOpen(State) && (
+        <Table
+          rows={Members}
+          id={(member) => `${member.Name}/${member.MemberId}`}
+          columns={[
+            { title: t('logs.member'), cell: (member) => member.Name, className: 'mono' },
+            { title: t('migration.side'), cell: (member) => t.word('migration', member.Side) },
+            { title: t('migration.role'), cell: (member) => t.word('migration', member.Role) },
+            { title: t('migration.peerUrl'), cell: (member) => member.PeerUrl, className: 'mono' },
+          ]}
+        />
+      )}
+      {canEnd && (
+        <>
+          <Setting
+            title={t('migration.finish')}
+            value={t('migration.finishValue')}
+            action={t('migration.finish')}
+            editor={
+              <EndEditor
+                action="FinishEtcdMigration"
+                hint={t('migration.finishHint')}
+                force={t('migration.finishForce')}
+                submit={t('migration.finish')}
+              />
+            }
+          />
+          <Setting
+            title={t('migration.abort')}
+            value={t('migration.abortValue')}
+            action={t('migration.abort')}
+            editor={
+              <EndEditor
+                action="AbortEtcdMigration"
+                hint={t('migration.abortHint')}
+                force={t('migration.abortForce')}
+                submit={t('migration.abort')}
+              />
+            }
+          />
+        </>
+      )}
+    </SettingGroup>
+  )
+}
+
+function EndEditor({ action, hint, force, submit }: { action: string; hint: string; force: string; submit: string }) {
+  const t = useT()
+  const { Name } = useShownInstance()
+  const [isForced, setForced] = useState(false)
+  const [typed, setTyped] = useState('')
+  return (
+    <Editor
+      action={action}
+      request={{ Force: isForced }}
+      hint={hint}
+      submit={submit}
+      danger
+      disabled={typed.trim() !== Name}
+    >
+      {() => (
+        <>
+          <Field label={t('confirm.type', { name: Name })}>
+            {(control) => (
+              <Input {...control} value={typed} onChange={setTyped} autoComplete="off" spellCheck={false} />
+            )}
+          </Field>
+          <Checkbox checked={isForced} onChange={setForced}>
+            {force}
+          </Checkbox>
+        </>
+      )}
+    </Editor>
+  )
+}

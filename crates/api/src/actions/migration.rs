@@ -1,0 +1,130 @@
+//! Migrating an attached cluster to hosted members. All actions are extensions.
+
+use crate::structures::{EtcdCaInput, EtcdMigrationMember, EtcdPeerCredentials};
+
+action! {
+    /// Starts to migrate an attached cluster, the source, to members that cetcd hosts. A preflight check runs first, and
+    /// nothing is changed if it fails. The hosted members then join the source as learners, and as many are promoted as
+    /// leaves the source the voting majority. Both sides serve the same data until FinishEtcdMigration or
+    /// AbortEtcdMigration. The source needs etcd 3.4 or later and TLS between its members.
+    changes StartEtcdMigration in "etcd" {
+        access: Secret on Instance("InstanceId"),
+        effects: [GIVES_DATA_ACCESS, CHOOSES_CA by ["ClientCa"], OPENS_PUBLIC_ADDRESS by ["PeerAddress"]],
+        extension: true,
+        errors: [
+            FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterParam, InvalidParameterValue,
+            OperationDenied, ResourceInsufficient, ResourceNotFound, UnsupportedOperation,
+        ],
+        request: StartEtcdMigrationRequest {
+            /// ID of the attached instance. The hosted instance keeps it.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// The credentials for the source's peer network.
+            "PeerCredentials" peer_credentials: EtcdPeerCredentials;
+            /// An IP address of the cetcd server that the source's members can connect to. Each hosted member listens
+            /// there on one of `internet.ports` until the migration ends. Required for members that run as processes,
+            /// unless the source is on loopback. Not used on Kubernetes.
+            "PeerAddress" peer_address: Option<String> => length(0, 64), example("192.0.2.10");
+            /// The source's `--max-request-bytes`, which cannot be read from it. etcd's default is 1572864.
+            "MaxRequestBytes" max_request_bytes: u64 => range(1024, 1_073_741_824), example("1572864");
+            /// The source's `--max-txn-ops`, which cannot be read from it. etcd's default is 128.
+            "MaxTxnOps" max_txn_ops: u64 => range(1, 1_000_000), example("128");
+            /// The source's `--heartbeat-interval` in milliseconds. Default: 100.
+            "HeartbeatInterval" heartbeat_interval: Option<u64> => range(10, 10_000), example("100");
+            /// The source's `--election-timeout` in milliseconds. Default: 1000.
+            "ElectionTimeout" election_timeout: Option<u64> => range(50, 50_000), example("1000");
+            /// Number of hosted members after the migration. Default: 3.
+            "Size" size: Option<u64> => one_of(&[1, 3, 5, 7, 9]), example("3");
+            /// ID of the VPC of the hosted members. Default: the first VPC of the region.
+            "VpcId" vpc_id: Option<String> => length(1, 64), example("vpc-abcd1234");
+            /// Subnets of the hosted members. The endpoint is in the first. Default: all subnets of the VPC.
+            "SubnetIds" subnet_ids: Option<Vec<String>> => items(0, 9), length(1, 64), example("[\"subnet-abcd1234\"]");
+            /// etcd version of the hosted members, in the source's minor version. Default: the newest such version that
+            /// is installed, or else the newest that is offered.
+            "EtcdVersion" etcd_version: Option<String> => length(1, 32), example("v3.5.16");
+            /// Disk size of each hosted member in GB. Half of it, up to 8 GiB, is the backend quota, which must be at
+            /// least the source's. Default: 20.
+            "DiskSize" disk_size: Option<u64> => range(1, 32_000), example("20");
+            /// The CA for the client and server certificates of the hosted members. With the source's client CA, clients
+            /// keep their certificates. Default: a new CA.
+            "ClientCa" client_ca: Option<EtcdCaInput>;
+            /// Whether to run only the preflight check and return its warnings. Default: false.
+            "CheckOnly" check_only: Option<bool> => example("false");
+        }
+        response: StartEtcdMigrationResponse {
+            /// etcd version of the hosted members.
+            "EtcdVersion" etcd_version: String => example("v3.5.16");
+            /// The risks that the preflight check found, in the language of the request.
+            "Warnings" warnings: Vec<String> => example("[\"The source has one member.\"]");
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234","PeerCredentials":{"Ca":"-----BEGIN CERTIFICATE-----","Key":"-----BEGIN PRIVATE KEY-----"},"PeerAddress":"192.0.2.10","MaxRequestBytes":1572864,"MaxTxnOps":128}"#,
+        example_response: r#"{"Response":{"EtcdVersion":"v3.5.16","Warnings":["The source has one member."],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Removes the source's members from the cluster, which makes the instance an ordinary hosted one. Clients that still
+    /// use the source's endpoints lose their connection. This cannot be undone or aborted.
+    changes FinishEtcdMigration in "etcd" {
+        access: Destroy on Instance("InstanceId"),
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
+        request: FinishEtcdMigrationRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Whether to finish although the migration is not ready, such as when a member of the source is lost.
+            /// Default: false.
+            "Force" force: Option<bool> => example("false");
+        }
+        response: FinishEtcdMigrationResponse {}
+        example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
+        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Removes the hosted members from the cluster and deletes them, with the instance's endpoint and certificates. The
+    /// source keeps every write, and the instance is external again. Clients that use the hosted endpoint lose their
+    /// connection. This is refused after FinishEtcdMigration.
+    changes AbortEtcdMigration in "etcd" {
+        access: Destroy on Instance("InstanceId"),
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
+        request: AbortEtcdMigrationRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+            /// Whether to delete the hosted members without contacting the source. They stay in its member list until you
+            /// remove them. If the source is lost, its data is then only in the backups. Default: false.
+            "Force" force: Option<bool> => example("false");
+        }
+        response: AbortEtcdMigrationResponse {}
+        example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
+        example_response: r#"{"Response":{"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}
+
+action! {
+    /// Returns the state of an instance's open or latest migration.
+    reads DescribeEtcdMigration in "etcd" {
+        access: Read on Instance("InstanceId"),
+        extension: true,
+        errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
+        request: DescribeEtcdMigrationRequest {
+            /// ID of the instance.
+            "InstanceId" instance_id: String => example("etcd-abcd1234");
+        }
+        response: DescribeEtcdMigrationResponse {
+            /// The state. `ready` means that both sides are healthy and the migration can be finished. A member that goes
+            /// down leads back to `joining`.
+            "State" state: String =>
+                values(&["none", "joining", "ready", "finishing", "finished", "aborting", "aborted"]), example("ready");
+            /// The reason why an open migration is waiting. Empty if it is not.
+            "Reason" reason: String => example("The source's member node-0 is down.");
+            /// The members of both sides.
+            "Members" members: Vec<EtcdMigrationMember>;
+            /// The steps that the owner can or must take now, in the language of the request.
+            "NextSteps" next_steps: Vec<String> => example("[\"Move the clients.\"]");
+        }
+        example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
+        example_response: r#"{"Response":{"State":"none","Reason":"","Members":[],"NextSteps":[],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+    }
+}

@@ -1,0 +1,215 @@
+//! `cetcd migrate`.
+
+use std::{
+    net::IpAddr,
+    path::{Path, PathBuf},
+};
+
+use anyhow::{Context, Result, ensure};
+use cetcd_api::{
+    actions::{
+        AbortEtcdMigrationRequest, DescribeEtcdMigrationRequest, FinishEtcdMigrationRequest, StartEtcdMigrationRequest,
+    },
+    structures::{EtcdMigrationMember, EtcdPeerCredentials},
+};
+use cetcd_core::tuning::Tuning;
+use cetcd_text::read_pem;
+use indicatif::ProgressBar;
+
+use super::{
+    ca_files::CaFiles,
+    change::{Before, Wait, change_or_join, wait_with_bar},
+    client::Client,
+    output::{Format, inform, one_line, print, say},
+};
+
+/// Moves an attached cluster to hosted members.
+#[derive(Debug, clap::Subcommand)]
+pub enum Migrate {
+    /// Check the attached cluster, then join it with hosted members. It keeps the voting majority
+    Start(Box<Start>),
+    /// Show the members of both sides and the next steps
+    Status {
+        /// Name or ID of the instance
+        id: String,
+    },
+    /// Remove the source's members from the cluster. This cannot be undone
+    Finish {
+        /// Name or ID of the instance
+        id: String,
+        /// Finish although the migration is not ready, such as when a member of the source is lost
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        wait: Wait,
+    },
+    /// Remove the hosted members, and leave the source as it was
+    Abort {
+        /// Name or ID of the instance
+        id: String,
+        /// Delete the hosted members without contacting the source. They stay in its member list
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        wait: Wait,
+    },
+}
+
+/// Starts a migration.
+#[derive(Debug, clap::Args)]
+pub struct Start {
+    /// Name or ID of the attached instance
+    id: String,
+    /// PEM file with the CA of the source's peer certificates
+    #[arg(long, value_name = "FILE")]
+    peer_ca: PathBuf,
+    /// PEM file with the key of that CA, with which cetcd issues peer certificates
+    #[arg(long, value_name = "FILE", required_unless_present = "peer_cert", conflicts_with = "peer_cert")]
+    peer_ca_key: Option<PathBuf>,
+    /// PEM file with a peer certificate for --peer-address, instead of the CA's key
+    #[arg(long, value_name = "FILE", requires = "peer_key", requires = "peer_address")]
+    peer_cert: Option<PathBuf>,
+    /// PEM file with the key of --peer-cert
+    #[arg(long, value_name = "FILE", requires = "peer_cert")]
+    peer_key: Option<PathBuf>,
+    /// IP address of the cetcd server that the source's members can connect to. Not used on Kubernetes
+    #[arg(long, value_name = "IP")]
+    peer_address: Option<IpAddr>,
+    /// The source's --max-request-bytes, which cannot be read from it
+    #[arg(long, value_name = "BYTES", required_unless_present = "default_limits")]
+    max_request_bytes: Option<u64>,
+    /// The source's --max-txn-ops, which cannot be read from it
+    #[arg(long, value_name = "COUNT", required_unless_present = "default_limits")]
+    max_txn_ops: Option<u64>,
+    /// Confirm that the source uses etcd's defaults for the limits that are not given
+    #[arg(long)]
+    default_limits: bool,
+    /// The source's --heartbeat-interval [default: 100]
+    #[arg(long, value_name = "MS")]
+    heartbeat_interval: Option<u64>,
+    /// The source's --election-timeout [default: 1000]
+    #[arg(long, value_name = "MS")]
+    election_timeout: Option<u64>,
+    /// Number of hosted members after the migration: 1, 3, 5, 7 or 9 [default: 3]
+    #[arg(long)]
+    size: Option<u64>,
+    /// etcd version of the hosted members [default: the newest installed one of the source's minor version]
+    #[arg(long)]
+    version: Option<String>,
+    /// ID of the VPC [default: the first VPC]
+    #[arg(long)]
+    vpc: Option<String>,
+    /// Subnet for the members (repeatable) [default: all subnets of the VPC]
+    #[arg(long = "subnet")]
+    subnets: Vec<String>,
+    /// Disk size per member in GB
+    #[arg(long)]
+    disk_size: Option<u64>,
+    #[command(flatten)]
+    client_ca: CaFiles,
+    /// Run only the preflight check, and print its warnings
+    #[arg(long)]
+    check: bool,
+    #[command(flatten)]
+    wait: Wait,
+}
+
+/// Sends the request, waits for its task, and prints the next steps.
+pub fn run(client: &Client, command: &Migrate, format: Format) -> Result<()> {
+    match command {
+        Migrate::Start(arguments) => start(client, arguments),
+        Migrate::Status { id } => status(client, id, format),
+        Migrate::Finish { id, force, wait } => {
+            let request = FinishEtcdMigrationRequest { instance_id: id.clone(), force: Some(*force) };
+            explained(client, id, change_or_join(client, id, "finish_migration", &request, wait))
+        }
+        Migrate::Abort { id, force, wait } => {
+            let request = AbortEtcdMigrationRequest { instance_id: id.clone(), force: Some(*force) };
+            explained(client, id, change_or_join(client, id, "abort_migration", &request, wait))
+        }
+    }
+}
+
+fn start(client: &Client, start: &Start) -> Result<()> {
+    let key = start.peer_key.as_deref().or(start.peer_ca_key.as_deref()).context("pass --peer-ca-key or --peer-key")?;
+    let (max_request_bytes, max_txn_ops) = (start.max_request_bytes, start.max_txn_ops);
+    let limits = Tuning { max_request_bytes, max_txn_ops, ..Tuning::default() }.in_full();
+    let request = StartEtcdMigrationRequest {
+        instance_id: start.id.clone(),
+        peer_credentials: EtcdPeerCredentials {
+            ca: read_file(&start.peer_ca)?,
+            certificate: start.peer_cert.as_deref().map(read_file).transpose()?,
+            key: read_file(key)?,
+        },
+        peer_address: start.peer_address.map(|address| address.to_string()),
+        max_request_bytes: limits.max_request_bytes.unwrap_or_default(),
+        max_txn_ops: limits.max_txn_ops.unwrap_or_default(),
+        heartbeat_interval: start.heartbeat_interval,
+        election_timeout: start.election_timeout,
+        size: start.size,
+        vpc_id: start.vpc.clone(),
+        subnet_ids: Some(start.subnets.clone()).filter(|all| !all.is_empty()),
+        etcd_version: start.version.clone(),
+        disk_size: start.disk_size,
+        client_ca: start.client_ca.read()?,
+        check_only: Some(start.check),
+    };
+    let (id, before) = (&start.id, Before::of(client, &start.id)?);
+    let reply = client.call(&request)?;
+    inform!("The preflight check passed. The hosted members use etcd {}.", reply.etcd_version);
+    for warning in &reply.warnings {
+        inform!("warning: {warning}");
+    }
+    if start.check {
+        return Ok(());
+    }
+    explained(client, id, wait_with_bar(client, id, &start.wait, &before, &ProgressBar::hidden(), |_| Ok(())))
+}
+
+/// The service would take an empty certificate for one that was left out.
+fn read_file(path: &Path) -> Result<String> {
+    let pem = read_pem(path)?;
+    ensure!(!pem.is_empty(), "{} is empty. Expected a certificate or key in PEM", path.display());
+    Ok(pem)
+}
+
+/// Prints the next steps after a change, or the reason why it has not ended. A failed lookup does not change `outcome`.
+fn explained(client: &Client, id: &str, outcome: Result<()>) -> Result<()> {
+    if let Ok(reply) = client.call(&DescribeEtcdMigrationRequest { instance_id: id.to_owned() }) {
+        if outcome.is_ok() {
+            for step in &reply.next_steps {
+                inform!("Next: {step}");
+            }
+        } else if !reply.reason.is_empty() {
+            inform!("The migration is {}. {}", reply.state, reply.reason);
+        }
+    }
+    outcome
+}
+
+/// Describes an open migration for `cetcd status`. An earlier release or a policy may refuse the lookup.
+pub fn summary(client: &Client, id: &str) -> Option<String> {
+    let reply = client.call(&DescribeEtcdMigrationRequest { instance_id: id.to_owned() }).ok()?;
+    let is_open = !["none", "finished", "aborted"].contains(&reply.state.as_str());
+    is_open.then(|| format!("A migration is open and {}.\n  Next: cetcd migrate status {id}", reply.state))
+}
+
+fn status(client: &Client, id: &str, format: Format) -> Result<()> {
+    let reply = client.call(&DescribeEtcdMigrationRequest { instance_id: id.to_owned() })?;
+    let is_table = format == Format::Table;
+    if is_table && reply.state == "none" {
+        return say!("{id} has not been migrated.");
+    }
+    if is_table {
+        say!("{}\n", format!("Migration: {}. {}", reply.state, one_line(&reply.reason)).trim_end())?;
+    }
+    let row = |member: &EtcdMigrationMember| {
+        [&member.name, &member.side, &member.role, &member.member_id, &member.peer_url].map(String::clone).to_vec()
+    };
+    let rows = reply.members.iter().map(row).collect();
+    print(format, reply.json(), &["MEMBER", "SIDE", "ROLE", "ID", "PEER URL"], rows)?;
+    for step in reply.next_steps.iter().filter(|_| is_table) {
+        say!("Next: {}", one_line(step))?;
+    }
+    Ok(())
+}

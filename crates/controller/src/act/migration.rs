@@ -1,0 +1,153 @@
+//! The steps of a migration. The cluster is changed only through a [`Migrator`] while the source has members.
+
+use std::sync::Arc;
+
+use cetcd_cluster::{
+    Target,
+    grant::{Grants, Migrator},
+};
+use cetcd_core::{
+    Status,
+    migration::{MigrationStep, Stage},
+};
+use cetcd_store::{
+    Compare, Txn, external, issued, migration,
+    records::{self, InstanceCertificates},
+    user_ca,
+};
+
+use super::{Disruption, Subject, endpoint, members, required, settled};
+use crate::{Error, Result, World, place};
+
+pub(super) async fn take(world: &World, subject: &Subject<'_>, step: &MigrationStep) -> Result<()> {
+    let (instance, status) = (&subject.instance.value, &subject.status.value);
+    let record = |ordinal: u32| required(status.member(ordinal), &instance.id.member_name(ordinal));
+    let migrator = || -> Result<Migrator> {
+        let granted = Grants::new(Arc::clone(&world.admin)).for_migration(instance, status);
+        granted.ok_or(Error::NotGranted { action: step.name() })
+    };
+    match *step {
+        MigrationStep::Add { ordinal } => {
+            let through = voters(world, subject, |_| true).await;
+            Ok(migrator()?.add_learner(&through, &record(ordinal)?.peer_url()).await?)
+        }
+        MigrationStep::Promote { ordinal, id } => {
+            let through = voters(world, subject, |_| true).await;
+            if migrator()?.promote(&through, id).await? {
+                members::record_promotion(world, subject, ordinal, id).await?;
+            }
+            Ok(())
+        }
+        MigrationStep::Withdraw { id, .. } | MigrationStep::RemoveSource { id } => {
+            let through = voters(world, subject, |other| other != id).await;
+            Ok(migrator()?.remove(&through, id).await?)
+        }
+        MigrationStep::MoveLeader { from, to } => {
+            let (migrator, leader) = (migrator()?, voters(world, subject, |id| id == from).await);
+            let transfer = async { Ok(migrator.move_leader(&leader, to).await?) };
+            endpoint::while_paused(world, subject, Disruption::LeaderChange, transfer).await
+        }
+        MigrationStep::Separate => separate(world, subject).await,
+        MigrationStep::Readdress { ordinal, id } => {
+            Ok(world.admin.update_member(&subject.targets(), id, &record(ordinal)?.own_peer_url()).await?)
+        }
+        MigrationStep::Complete => complete(world, subject).await,
+        MigrationStep::Revert => revert(world, subject).await,
+    }
+}
+
+/// The serving voters of both sides whose ID is `wanted`. The leader comes first, because older followers mishandle a
+/// forwarded promotion.
+async fn voters(world: &World, subject: &Subject<'_>, wanted: impl Fn(u64) -> bool + Send) -> Vec<Target> {
+    let clusters = world.clusters();
+    let source = clusters.targets.external(&subject.instance.value).await.ok();
+    let hosted = subject.observed.members.iter().filter_map(|member| {
+        let serving = member.serving().filter(|serving| !serving.learner)?;
+        Some((serving.member_id, serving.leader, subject.target(member.ordinal).ok()?))
+    });
+    let contacts = subject.observed.source.serving.iter();
+    let contacts = contacts.filter_map(|one| Some((one.id, one.leads, source.as_ref()?.target(&one.url)?)));
+    let mut all: Vec<(u64, bool, Target)> = hosted.chain(contacts).filter(|(id, ..)| wanted(*id)).collect();
+    all.sort_by_key(|(_, leads, _)| !*leads);
+    all.into_iter().map(|(.., target)| target).collect()
+}
+
+/// Starts a transaction that writes `status` and the certificates as `change` leaves them.
+fn recording(
+    world: &World,
+    subject: &Subject<'_>,
+    status: &Status,
+    change: impl FnOnce(&mut InstanceCertificates),
+) -> Result<Txn> {
+    let (id, stored) = (&subject.instance.value.id, required(subject.issued, "the certificates")?);
+    let (key, mut all) = (records::certificates_key(id), stored.value.clone());
+    change(&mut all);
+    Ok(subject
+        .unless_changed()
+        .when(Compare::mod_revision(key.clone(), stored.revision))
+        .then(records::put_secret(&world.sealer, &key, &records::encode(&all)))
+        .then(records::put_status(id, status)))
+}
+
+fn at_stage(subject: &Subject<'_>, stage: Stage) -> Status {
+    let mut status = subject.status.value.clone();
+    if let Some(progress) = &mut status.migration {
+        progress.stage = stage;
+    }
+    status
+}
+
+/// Members get their own peer certificates from here on. They trust the source's CA until all of them have switched.
+async fn separate(world: &World, subject: &Subject<'_>) -> Result<()> {
+    let id = &subject.instance.value.id;
+    let txn = recording(world, subject, &at_stage(subject, Stage::Separating), |all| {
+        if let Some(source) = &mut all.source {
+            source.members.clear();
+        }
+    })?;
+    let txn = txn.delete(migration::key(id)).delete(external::key(id));
+    settled(world.store.txn(txn).await?.succeeded, "the migration")?;
+    // This drops the source's connections and password.
+    world.admin.forget(id);
+    Ok(())
+}
+
+async fn complete(world: &World, subject: &Subject<'_>) -> Result<()> {
+    let mut instance = subject.instance.value.clone();
+    instance.spec.requests.migration = None;
+    let mut status = at_stage(subject, Stage::Finished);
+    let exposed: Vec<_> = status.members.iter_mut().filter_map(|record| Some(record.exposed.take()?.listen)).collect();
+    // Members read their CAs only at start. Two, because an odd number means that a rotation is in progress.
+    status.rotation.trust += 2;
+    let mut txn = recording(world, subject, &status, |all| all.source = None)?.then(records::put_instance(&instance));
+    for key in place::keys_of(exposed) {
+        txn = txn.delete(key);
+    }
+    settled(world.store.txn(txn).await?.succeeded, "the migration")
+}
+
+/// The reconciler of the external cluster ends the task, once it has observed the source.
+async fn revert(world: &World, subject: &Subject<'_>) -> Result<()> {
+    let (id, hosted) = (&subject.instance.value.id, &subject.status.value);
+    let open = required(subject.instance.value.spec.requests.migration.as_deref(), "the migration")?;
+    // Forgetting the members would end a running restore test.
+    let _no_backup_work = world.slots.instance(id).await;
+    world.members.forget(id).await?;
+
+    let (instance, status) = open.reverted(&subject.instance.value, hosted);
+    let mut txn = subject
+        .unless_changed()
+        .then(records::put_instance(&instance))
+        .then(records::put_status(id, &status))
+        .delete(migration::key(id))
+        .delete(records::certificates_key(id))
+        .delete(user_ca::key(id))
+        .delete_prefix(issued::prefix(id));
+    for key in place::reserved_keys(hosted) {
+        txn = txn.delete(key);
+    }
+    settled(world.store.txn(txn).await?.succeeded, "the migration")?;
+    world.admin.forget(id);
+    world.certificates.forget(id);
+    Ok(())
+}

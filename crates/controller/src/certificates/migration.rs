@@ -1,0 +1,46 @@
+//! The peer certificates that hosted members present to the source of a migration.
+
+use cetcd_core::{Instance, Status, certificates::Holder, migration::Migration};
+use cetcd_store::{
+    migration::{self, PeerIdentity, SourcePair, SourceTrust},
+    records::InstanceCertificates,
+};
+
+use super::{Names, Request, peer_request};
+use crate::{Result, World, observe::required};
+
+/// Gives every member a new certificate that the source trusts. Does nothing without a source.
+pub(crate) async fn add_source_trust(
+    world: &World,
+    instance: &Instance,
+    status: &Status,
+    all: &mut InstanceCertificates,
+) -> Result<()> {
+    if Migration::with_source(instance, status).is_none() {
+        return Ok(());
+    }
+    let credentials = migration::get(world.store.as_ref(), &world.sealer, &instance.id).await?;
+    let credentials = required(credentials, "the record with the source's peer credentials")?;
+    let (issuer, now) = (world.issuer.as_ref(), world.clock.now());
+    let mut trust = SourceTrust { ca: credentials.ca, ..SourceTrust::default() };
+    for member in &status.members {
+        let pair = match &credentials.identity {
+            PeerIdentity::Certificate(pair) => SourcePair { peer: pair.clone(), peer_client: String::new() },
+            PeerIdentity::Authority { signer, chain } => {
+                // With the member's own key, the certificates can be exchanged while it runs.
+                let key = &required(all.members.get(&member.ordinal), "a member's certificate")?.peer.key;
+                let request = peer_request(instance, member);
+                let mut peer = issuer.leaf(signer, &request, Some(key.as_str()), now)?;
+                peer.cert.push_str(chain);
+                // etcd compares a peer's source address with the names in its certificate, unless there are none.
+                let request = Request { holder: Holder::Client, names: Names::default(), ..request };
+                let mut peer_client = issuer.leaf(signer, &request, Some(key.as_str()), now)?.cert;
+                peer_client.push_str(chain);
+                SourcePair { peer, peer_client }
+            }
+        };
+        trust.members.insert(member.ordinal, pair);
+    }
+    all.source = Some(trust);
+    Ok(())
+}

@@ -1,0 +1,263 @@
+//! ReleaseEtcdInstance. The first call returns the files and stores nothing, so an abandoned release needs no cleanup. The
+//! second call confirms those files and records the request. See `docs/design/release.md`.
+
+mod files;
+mod pods;
+pub(crate) mod snapshot;
+mod systemd;
+
+use std::time::Duration;
+
+use async_trait::async_trait;
+use cetcd_api::{
+    Code, Effect, Error,
+    actions::{ReleaseEtcdInstance, ReleaseEtcdInstanceRequest, ReleaseEtcdInstanceResponse},
+};
+use cetcd_core::{
+    Instance, InstanceId, Status, Task,
+    internet::advertised_urls,
+    member::{MemberSpec, Start},
+    progress::phase,
+    reason::Fact,
+    release::Site,
+    status::Phase,
+    task::TaskKind,
+};
+use cetcd_store::{
+    Compare, Txn,
+    records::{self, InstanceCertificates},
+};
+
+use self::files::{Files, Member};
+use super::{hibernation::require_awake, operations::require_unpaused};
+use crate::{
+    Context, Handler, Service,
+    changes::{admission::Intent, commit::store_error},
+};
+
+/// The longest wait for a runtime to describe one member.
+const SITE_WITHIN: Duration = Duration::from_secs(20);
+
+/// Asks the runtimes where members run.
+#[async_trait]
+pub trait MemberSites: Send + Sync + 'static {
+    /// Describes one member. Changes nothing.
+    async fn site(&self, instance: &Instance, member: &MemberSpec, subnet_id: &str) -> Result<Site, SiteError>;
+}
+
+/// Why it is unknown where a member runs.
+#[derive(Debug, thiserror::Error)]
+pub enum SiteError {
+    /// This control plane does not have the instance's runtime.
+    #[error("the instance's runtime is not in the `networks` setting")]
+    NoRuntime,
+    /// The runtime did not respond in time.
+    #[error("the runtime did not respond within {} s", SITE_WITHIN.as_secs())]
+    Timeout,
+    /// The runtime failed.
+    #[error(transparent)]
+    Runtime(Box<dyn std::error::Error + Send + Sync>),
+}
+
+/// The files of an instance, and the preconditions under which they are current.
+struct Prepared {
+    files: Files,
+    unchanged: [Compare; 2],
+}
+
+impl Handler<ReleaseEtcdInstance> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: ReleaseEtcdInstanceRequest,
+    ) -> Result<ReleaseEtcdInstanceResponse, Error> {
+        let id = request.instance_id.as_str();
+        context.require_effect(Effect::TAKES_CLUSTER, &context.instance(id))?;
+        // Some SDKs send an empty string for a parameter that is not set.
+        if let Some(checksum) = request.checksum.as_deref().filter(|checksum| !checksum.is_empty()) {
+            self.retry(id, || self.try_confirm_release(context, id, checksum)).await?;
+            return Ok(ReleaseEtcdInstanceResponse::default());
+        }
+        let current = self.stored(context, id).await?;
+        self.require_view(current.revision).await?;
+        let Prepared { files, .. } = self.prepare_release(context, &current.value).await?;
+        Ok(ReleaseEtcdInstanceResponse {
+            checksum: Some(files.checksum()),
+            files: Some(files.encoded()),
+            snapshot_path: Some(snapshot::RELEASE_SNAPSHOT_PATH.to_owned()),
+            ticket: Some(self.release_ticket(context, &current.value.id)),
+        })
+    }
+}
+
+impl Service {
+    /// Returns `None` if another change was quicker.
+    async fn try_confirm_release(&self, context: &Context, id: &str, checksum: &str) -> Result<Option<()>, Error> {
+        let _alone = self.queues.enter(id).await;
+        let current = self.stored(context, id).await?;
+        if current.value.spec.requests.releasing {
+            return Ok(Some(()));
+        }
+        self.require_view(current.revision).await?;
+        let Prepared { files, unchanged } = self.prepare_release(context, &current.value).await?;
+        if files.checksum() != checksum {
+            return Err(outdated(&current.value.id));
+        }
+        let mut instance = current.value.clone();
+        instance.spec.requests.releasing = true;
+        instance.generation += 1;
+        let gate = Box::pin(self.gate(context, &current, Intent::Change)).await?;
+        let (_, txn) = self.admit(context, *gate, &instance.spec)?;
+        let txn = unchanged.into_iter().fold(txn, Txn::when).then(records::put_instance(&instance));
+        let txn = self.fail_snapshot_tasks(txn, &instance, Fact::InstanceReleased, context.now).await?;
+        let task = Task::accepted(self.entropy.uuid(), TaskKind::ReleaseInstance, &instance, context.now);
+        let txn = txn.when(Compare::absent(records::task_key(&task))).then(records::put_task(&task));
+        Ok(self.commit(txn).await?.then_some(()))
+    }
+
+    /// Checks that the instance can be released, and renders its files. The view must have reached the instance's revision.
+    async fn prepare_release(&self, context: &Context, instance: &Instance) -> Result<Prepared, Error> {
+        let id = &instance.id;
+        require_unclaimed(instance)?;
+        self.require_unchanging(instance)?;
+        require_awake(instance)?;
+        require_unpaused(instance)?;
+        self.require_paid(instance)?;
+        let status_key = records::status_key(id);
+        let status = records::get::<Status>(self.store.as_ref(), &status_key).await;
+        let status = status.map_err(|error| store_error("read a status", &error))?;
+        let shown = phase(instance, status.as_ref().map(|status| &status.value), None, context.now);
+        let status = status.filter(|_| shown == Phase::Running).ok_or_else(|| not_running(id, shown))?;
+        let issued = self.certificates(id).await?.ok_or_else(|| not_running(id, Phase::Creating))?;
+        require_one_ca(id, &issued.value)?;
+        // Nothing would deliver the revocation list afterwards.
+        if status.value.enforced_revocations() < issued.value.revocations.number {
+            return Err(revoking(id));
+        }
+
+        let mut members = Vec::new();
+        for record in &status.value.members {
+            let certificates =
+                issued.value.of_member(record.ordinal).ok_or_else(|| not_running(id, Phase::Updating))?;
+            let spec = MemberSpec {
+                instance: id.clone(),
+                ordinal: record.ordinal,
+                run: record.run.clone(),
+                client: record.client,
+                peer: record.peer,
+                advertised: advertised_urls(instance, &status.value, record),
+                start: Start::Existing,
+                initial_cluster: status.value.initial_cluster(id, |_| true),
+                token: status.value.cluster_token.clone(),
+                certificates,
+                migration: None,
+            };
+            let site = self.member_site(instance, &spec, &record.subnet_id).await;
+            let site = site.map_err(|error| no_site(&spec.name(), &error))?;
+            members.push(Member { spec, site });
+        }
+        Ok(Prepared {
+            files: Files::render(instance, &status.value, &issued.value, &members),
+            unchanged: [
+                Compare::mod_revision(status_key, status.revision),
+                Compare::mod_revision(records::certificates_key(id), issued.revision),
+            ],
+        })
+    }
+
+    async fn member_site(&self, instance: &Instance, member: &MemberSpec, subnet_id: &str) -> Result<Site, SiteError> {
+        let sites = self.sites.as_ref().ok_or(SiteError::NoRuntime)?;
+        self.within(SITE_WITHIN, sites.site(instance, member, subnet_id)).await.ok_or(SiteError::Timeout)?
+    }
+}
+
+/// Refuses an instance that deletion protection or a custom resource keeps in cetcd.
+fn require_unclaimed(instance: &Instance) -> Result<(), Error> {
+    let (id, meta) = (&instance.id, &instance.spec.meta);
+    if meta.deletion_protection {
+        return Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The instance `{id}` is protected from deletion, so it cannot be released. Turn off deletion protection with DisableEtcdInstanceDeletionProtection first."
+            ),
+            format!("实例 `{id}` 已开启删除保护，无法移交。请先通过 DisableEtcdInstanceDeletionProtection 关闭。"),
+        ));
+    }
+    let Some(name) = meta.owner.as_ref().filter(|owner| !owner.released).map(|owner| &owner.name) else {
+        return Ok(());
+    };
+    Err(Error::new(
+        Code::OperationDenied,
+        format!(
+            "The Kubernetes resource EtcdInstance `{name}` manages the instance `{id}`. Set its deletionPolicy to Retain, delete the resource, and then release the instance."
+        ),
+        format!(
+            "实例 `{id}` 由 Kubernetes 资源 EtcdInstance `{name}` 管理。请先把它的 deletionPolicy 设为 Retain 并删除该资源，再移交实例。"
+        ),
+    ))
+}
+
+/// Nothing would finish a rotation after the release, and the old CA would stay trusted.
+fn require_one_ca(id: &InstanceId, issued: &InstanceCertificates) -> Result<(), Error> {
+    let others = [&issued.incoming, &issued.outgoing, &issued.peers_incoming];
+    if others.iter().all(|ca| ca.is_none()) && issued.peers_outgoing.is_empty() {
+        return Ok(());
+    }
+    Err(Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is rotating its CA. Wait until the rotation has finished, or end its overlap period with `EndOverlap` of RotateEtcdCredentials."
+        ),
+        format!("实例 `{id}` 正在轮换 CA。请等待轮换结束，或通过 RotateEtcdCredentials 的 `EndOverlap` 结束重叠期。"),
+    ))
+}
+
+fn revoking(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The members of the instance `{id}` still accept a certificate that was revoked. Try again in a few seconds."
+        ),
+        format!("实例 `{id}` 的成员仍在接受一张已吊销的证书，请几秒后重试。"),
+    )
+}
+
+fn not_running(id: &InstanceId, phase: Phase) -> Error {
+    let phase = phase.as_str();
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is {phase}. It can be released only when it is running and all members are healthy. See `cetcd status {id}`."
+        ),
+        format!("实例 `{id}` 当前状态为 {phase}，所有成员正常运行后才能移交。请查看 `cetcd status {id}`。"),
+    )
+}
+
+fn no_site(member: &str, error: &SiteError) -> Error {
+    Error::new(
+        Code::ResourceUnavailable,
+        format!("The files of the member `{member}` cannot be prepared: {error}. The instance was not released."),
+        format!("无法生成成员 `{member}` 的文件：{error}。实例未被移交。"),
+    )
+}
+
+fn outdated(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The Checksum does not match the current files of the instance `{id}`. Its members or certificates may have changed. The instance was not released. Start the release again to get new files."
+        ),
+        format!(
+            "Checksum 与实例 `{id}` 当前的文件不符，其成员或证书可能已变更。实例未被移交，请重新发起移交以获取新文件。"
+        ),
+    )
+}
+
+/// The refusal of every change after a release was confirmed.
+pub(crate) fn being_released(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` is being released, and cetcd no longer changes it."),
+        format!("实例 `{id}` 正在移交，cetcd 不再对其执行变更。"),
+    )
+}

@@ -1,0 +1,126 @@
+//! The systemd units of released process members and of their endpoint.
+
+use std::{net::SocketAddr, path::Path};
+
+use cetcd_core::{Instance, InstanceId, Status, member::MemberSpec, release::ProcessSite, shell::quote};
+
+use super::files::{Takeover, lines};
+
+/// The commands that install all units.
+pub(super) fn install() -> Vec<String> {
+    vec!["install -m 644 systemd/*.service /etc/systemd/system/".to_owned(), "systemctl daemon-reload".to_owned()]
+}
+
+pub(super) fn member(spec: &MemberSpec, site: &ProcessSite) -> Takeover {
+    let name = spec.name();
+    // Without its data, the member must not start under its old identity.
+    let conditions = [format!("AssertPathIsDirectory={}", path(&site.dir.join("data/member")))];
+    let mut settings = vec![format!("WorkingDirectory={}", path(&site.dir))];
+    if let Some(limits) = site.resources {
+        settings.push(format!("CPUQuota={}%", u64::from(limits.cpu) * 100));
+        settings.push(format!("MemoryMax={}G", limits.memory_gib));
+        settings.push(format!("Environment=GOMAXPROCS={}", limits.cpu.max(1)));
+    }
+    let text = unit(&format!("etcd member {name}"), &conditions, &settings, site, &site.arguments);
+
+    let (scheme, credentials) = if spec.run.security.https {
+        ("https", " --cacert client/ca.crt --cert client/client.crt --key client/client.key")
+    } else {
+        ("http", "")
+    };
+    let etcdctl = word(&site.program.with_file_name("etcdctl"));
+    let restart = vec![
+        // The brackets keep the pattern from matching a shell or sudo that runs this command.
+        format!("pkill -f '[-]-name={name} '"),
+        format!("systemctl enable --now {name}"),
+        format!("ETCDCTL_API=3 {etcdctl} --endpoints {scheme}://{}{credentials} endpoint health", spec.client),
+    ];
+    let install = ["server.crt", "peer.crt"].map(|file| {
+        let [staged, target] = [format!("{file}.new"), file.to_owned()].map(|to| word(&site.dir.join("tls").join(to)));
+        format!("install -m 600 -o {} -g {} {name}/tls/{file} {staged}\nmv {staged} {target}", site.user, site.group)
+    });
+    Takeover {
+        arguments: site.arguments.clone(),
+        definition: (format!("systemd/{name}.service"), text),
+        restart,
+        install: install.into(),
+    }
+}
+
+/// The paths and texts of the units that serve the instance's addresses with etcd's own TCP proxy.
+pub(super) fn gateways(instance: &Instance, status: &Status, site: &ProcessSite) -> Vec<(String, String)> {
+    let id = &instance.id;
+    let backends: Vec<String> = status.members.iter().map(|member| member.client.to_string()).collect();
+    let gateway = |name: &str, listen: SocketAddr, dependencies: &[String], mut settings: Vec<String>| {
+        let arguments = [
+            "gateway".to_owned(),
+            "start".to_owned(),
+            format!("--listen-addr={listen}"),
+            format!("--endpoints={}", backends.join(",")),
+            "--retry-delay=1s".to_owned(),
+        ];
+        // cetcd's endpoint process frees the address when this file is removed. The unit restarts until it has.
+        settings.push(format!("ExecStartPre=-/bin/rm -f {}", argument(&site.route.to_string_lossy())));
+        let text = unit(&format!("etcd gateway of {id} on {listen}"), dependencies, &settings, site, &arguments);
+        (format!("systemd/{id}-{name}.service"), text)
+    };
+    let (mut units, mut dependencies) = (Vec::new(), Vec::new());
+    if let Some((public, internet)) = status.public.as_ref().zip(instance.spec.cluster.internet.as_ref()) {
+        let mut filter = vec!["IPAddressDeny=any".to_owned(), "IPAddressAllow=localhost".to_owned()];
+        filter.extend(internet.allowed.iter().map(|network| format!("IPAddressAllow={network}")));
+        units.push(gateway("public", public.listen, &[], filter));
+        // One route file serves both addresses, so both gateways must start together.
+        dependencies.push(format!("Wants={id}-public.service"));
+    }
+    units.extend(status.endpoint.map(|listen| gateway("endpoint", listen, &dependencies, Vec::new())));
+    units
+}
+
+/// The commands that start those units.
+pub(super) fn start_gateways(id: &InstanceId) -> Vec<String> {
+    vec![format!("systemctl enable --now {id}-endpoint")]
+}
+
+fn unit(description: &str, unit: &[String], service: &[String], site: &ProcessSite, arguments: &[String]) -> String {
+    let program = site.program.to_string_lossy();
+    let words = std::iter::once(&*program).chain(arguments.iter().map(String::as_str));
+    let command = words.map(argument).collect::<Vec<_>>().join(" \\\n    ");
+    let (description, unit, service) = (description.replace('%', "%%"), lines(unit), lines(service));
+    // etcd before 3.5 refuses to start on arm64 without this variable.
+    let arch = if cfg!(target_arch = "aarch64") { "Environment=ETCD_UNSUPPORTED_ARCH=arm64\n" } else { "" };
+    format!(
+        "[Unit]\nDescription={description}\nAfter=network-online.target\nWants=network-online.target\n\
+         StartLimitIntervalSec=0\n{unit}\n\
+         [Service]\nUser={user}\nGroup={group}\n{arch}{service}ExecStart={command}\n\
+         Restart=always\nRestartSec=1\nUMask=0077\nLimitNOFILE=1048576\nNoNewPrivileges=yes\n\n\
+         [Install]\nWantedBy=multi-user.target\n",
+        user = site.user,
+        group = site.group,
+    )
+}
+
+/// Quotes one word of a unit's command line.
+fn argument(text: &str) -> String {
+    let escaped = text.replace('\\', r"\\").replace('"', "\\\"").replace('\n', r"\n");
+    format!("\"{}\"", escaped.replace('%', "%%").replace('$', "$$"))
+}
+
+/// A path in a setting that takes no quotes.
+fn path(path: &Path) -> String {
+    path.to_string_lossy().replace('%', "%%")
+}
+
+/// A path as one word of a shell command.
+fn word(path: &Path) -> String {
+    quote(&path.to_string_lossy())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn arguments_survive_systemd_expansion() {
+        assert_eq!(argument(r#"--data-dir=/a b/50%/$HOME/"x"\"#), r#""--data-dir=/a b/50%%/$$HOME/\"x\"\\""#);
+    }
+}

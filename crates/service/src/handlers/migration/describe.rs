@@ -1,0 +1,162 @@
+//! DescribeEtcdMigration.
+
+use cetcd_api::{
+    Error,
+    actions::{DescribeEtcdMigration, DescribeEtcdMigrationRequest, DescribeEtcdMigrationResponse},
+    structures::EtcdMigrationMember,
+};
+use cetcd_core::{
+    Instance, Status,
+    migration::{Goal, MigrationStatus, SourceMember, Stage},
+    status::{MemberPhase, MemberRecord},
+};
+
+use crate::{Context, Handler, Service, handlers::lookup::endpoint};
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    None,
+    Joining,
+    Ready,
+    Finishing,
+    Finished,
+    Aborting,
+    Aborted,
+}
+
+impl State {
+    fn of(goal: Option<Goal>, stage: Option<Stage>) -> Self {
+        match (goal, stage) {
+            (Some(Goal::Join), Some(Stage::Ready)) => Self::Ready,
+            (Some(Goal::Join), _) => Self::Joining,
+            (Some(Goal::Finish), _) => Self::Finishing,
+            (Some(Goal::Abort | Goal::Abandon), _) => Self::Aborting,
+            (None, Some(Stage::Finished)) => Self::Finished,
+            (None, Some(Stage::Aborted)) => Self::Aborted,
+            (None, _) => Self::None,
+        }
+    }
+
+    fn as_str(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Joining => "joining",
+            Self::Ready => "ready",
+            Self::Finishing => "finishing",
+            Self::Finished => "finished",
+            Self::Aborting => "aborting",
+            Self::Aborted => "aborted",
+        }
+    }
+}
+
+impl Handler<DescribeEtcdMigration> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: DescribeEtcdMigrationRequest,
+    ) -> Result<DescribeEtcdMigrationResponse, Error> {
+        let instance = self.visible(context, &request.instance_id)?;
+        let status = self.view.status(&instance.id).unwrap_or_default();
+        let open = instance.spec.requests.migration.as_deref();
+        let progress = match open {
+            Some(open) => open.progress(&status),
+            None => status.migration.as_ref(),
+        };
+        let state = State::of(open.map(|open| open.goal), progress.map(|progress| progress.stage));
+        let mut members = Vec::new();
+        if let Some(progress) = progress {
+            members.extend(progress.source.iter().map(of_source));
+            members.extend(status.members.iter().map(|record| of_hosted(&instance, record)));
+        }
+        let activity = status.activity.as_ref().filter(|_| open.is_some());
+        let steps = progress.map(|progress| next_steps(state, &instance, &status, progress)).unwrap_or_default();
+        Ok(DescribeEtcdMigrationResponse {
+            state: state.as_str().to_owned(),
+            reason: activity.map(|activity| context.text(&activity.reason)).unwrap_or_default(),
+            members,
+            next_steps: steps.into_iter().map(|texts| context.language.of(texts)).collect(),
+        })
+    }
+}
+
+fn of_source(member: &SourceMember) -> EtcdMigrationMember {
+    EtcdMigrationMember {
+        name: member.name.clone(),
+        side: "source".to_owned(),
+        member_id: format!("{:x}", member.id),
+        role: if member.removed { "removed" } else { "voter" }.to_owned(),
+        peer_url: member.peer_url.clone(),
+    }
+}
+
+fn of_hosted(instance: &Instance, record: &MemberRecord) -> EtcdMigrationMember {
+    let role = record.identity.map_or("pending", |identity| if identity.learner { "learner" } else { "voter" });
+    EtcdMigrationMember {
+        name: instance.id.member_name(record.ordinal),
+        side: "hosted".to_owned(),
+        member_id: record.identity.map(|identity| format!("{:x}", identity.member_id)).unwrap_or_default(),
+        role: role.to_owned(),
+        peer_url: record.peer_url(),
+    }
+}
+
+/// Each step in English and in Chinese.
+fn next_steps(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
+    let id = &instance.id;
+    let mut steps = Vec::new();
+    if state == State::Ready {
+        let endpoint = endpoint(instance, status).unwrap_or_default();
+        steps.push(if status.members.iter().any(|record| record.phase == MemberPhase::Running) {
+            [
+                format!("Move the clients to {endpoint}, with the credentials from `cetcd credentials {id}`."),
+                format!("请将客户端切换到 {endpoint}，凭证可通过 `cetcd credentials {id}` 获取。"),
+            ]
+        } else {
+            [
+                format!(
+                    "{endpoint} serves clients only from the finish on. Prepare them with `cetcd credentials {id}`."
+                ),
+                format!("{endpoint} 要到完成迁移时才开始提供服务。请先用 `cetcd credentials {id}` 为客户端准备凭证。"),
+            ]
+        });
+        steps.push([
+            format!("Then run `cetcd migrate finish {id}` to remove the source's members."),
+            format!("然后执行 `cetcd migrate finish {id}`，移除源集群的成员。"),
+        ]);
+    }
+    if matches!(state, State::Joining | State::Ready) {
+        steps.push([
+            format!("To remove the hosted members and keep the source as it was, run `cetcd migrate abort {id}`."),
+            format!("如需移除托管成员并保持源集群不变，请执行 `cetcd migrate abort {id}`。"),
+        ]);
+    }
+    if state == State::Finishing && status.quorum.loss().is_some() {
+        steps.push([
+            format!("The hosted members have no quorum. The finish continues when the source is reachable again. If the source is lost for good, make sure that none of its members runs, then run `cetcd recover {id}`."),
+            format!("托管成员不满足法定人数。源集群恢复连通后，迁移会继续完成。若源集群已彻底丢失，请确认其成员均已停止，再执行 `cetcd recover {id}`。"),
+        ]);
+    }
+    if matches!(state, State::Finishing | State::Finished) {
+        for SourceMember { name, peer_url, .. } in progress.source.iter().filter(|member| member.removed) {
+            steps.push([
+                format!("Stop {name} ({peer_url}) and disable its systemd unit, static pod or StatefulSet. It was removed from the cluster, and crash-loops if it is restarted."),
+                format!("请停止 {name}（{peer_url}），并禁用其 systemd 单元、静态 Pod 或 StatefulSet。该成员已被移出集群，再次启动会反复崩溃。"),
+            ]);
+        }
+    }
+    if state == State::Finished && instance.spec.cluster.auto_compaction.is_none() {
+        steps.push([
+            "If the source used automatic compaction, turn it on with `cetcd modify --keep-history`. It is not carried over."
+                .to_owned(),
+            "若源集群开启了自动压缩，请用 `cetcd modify --keep-history` 重新开启。该设置不会随迁移保留。".to_owned(),
+        ]);
+    }
+    for member in &progress.abandoned {
+        steps.push([
+            format!("If the source still lists the hosted member {member:x}, run `etcdctl member remove {member:x}`."),
+            format!("若源集群的成员列表中仍有托管成员 {member:x}，请执行 `etcdctl member remove {member:x}`。"),
+        ]);
+    }
+    steps
+}

@@ -1,0 +1,156 @@
+//! FinishEtcdMigration and AbortEtcdMigration. Repeating either request changes nothing.
+
+use cetcd_api::{
+    Error,
+    actions::{
+        AbortEtcdMigration, AbortEtcdMigrationRequest, AbortEtcdMigrationResponse, FinishEtcdMigration,
+        FinishEtcdMigrationRequest, FinishEtcdMigrationResponse,
+    },
+};
+use cetcd_core::{
+    Instance, InstanceId,
+    migration::{Goal, MigrationStatus, Stage},
+    reason::Fact,
+    task::TaskKind,
+};
+
+use super::denied;
+use crate::{
+    Context, Handler, Service,
+    changes::{admission::Intent, converge::ChangeOptions},
+    handlers::lookup::being_deleted,
+};
+
+impl Handler<FinishEtcdMigration> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: FinishEtcdMigrationRequest,
+    ) -> Result<FinishEtcdMigrationResponse, Error> {
+        let is_forced = request.force == Some(true);
+        let change = |instance: &mut Instance| {
+            let (id, status) = (&instance.id, self.view.status(&instance.id));
+            let Some(migration) = &mut instance.spec.requests.migration else {
+                return self.require_ended(id, Stage::Finished);
+            };
+            let progress = status.as_deref().and_then(|status| migration.progress(status));
+            let stage = progress.map(|progress| progress.stage);
+            match migration.goal {
+                Goal::Finish => {}
+                Goal::Join if stage == Some(Stage::Ready) => {}
+                Goal::Join | Goal::Abort | Goal::Abandon if !is_forced => return Err(not_ready(id)),
+                Goal::Join | Goal::Abort | Goal::Abandon if progress.is_some_and(can_finish) => {}
+                Goal::Join | Goal::Abort | Goal::Abandon => return Err(not_reached(id)),
+            }
+            migration.goal = Goal::Finish;
+            Ok(())
+        };
+        self.end_migration(context, &request.instance_id, TaskKind::FinishMigration, is_forced, change).await?;
+        Ok(FinishEtcdMigrationResponse {})
+    }
+}
+
+impl Handler<AbortEtcdMigration> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: AbortEtcdMigrationRequest,
+    ) -> Result<AbortEtcdMigrationResponse, Error> {
+        let change = |instance: &mut Instance| {
+            let id = &instance.id;
+            let Some(migration) = &mut instance.spec.requests.migration else {
+                return self.require_ended(id, Stage::Aborted);
+            };
+            migration.goal = match migration.goal {
+                Goal::Finish => return Err(too_late(id)),
+                Goal::Join | Goal::Abort if request.force != Some(true) => Goal::Abort,
+                // The hosted members may have the last copy of the data.
+                Goal::Join | Goal::Abort if instance.spec.meta.deletion_protection => return Err(protected(id)),
+                Goal::Join | Goal::Abort | Goal::Abandon => Goal::Abandon,
+            };
+            Ok(())
+        };
+        self.end_migration(context, &request.instance_id, TaskKind::AbortMigration, true, change).await?;
+        Ok(AbortEtcdMigrationResponse {})
+    }
+}
+
+impl Service {
+    /// Applies `change`. With `supersedes`, an open task ends instead of blocking the request.
+    async fn end_migration(
+        &self,
+        context: &Context,
+        id: &str,
+        kind: TaskKind,
+        supersedes: bool,
+        change: impl Fn(&mut Instance) -> Result<(), Error> + Send + Sync,
+    ) -> Result<(), Error> {
+        let change = |instance: &mut Instance| {
+            if instance.spec.requests.deleting { Err(being_deleted(&instance.id)) } else { change(instance) }
+        };
+        self.retry(id, || async {
+            let intent = if supersedes { Intent::Supersedes(Fact::OvertakenByMigration) } else { Intent::Change };
+            let options = ChangeOptions { intent, ..ChangeOptions::default() };
+            Ok(self.try_converge(context, id, kind, &change, options).await?.then_some(()))
+        })
+        .await
+    }
+
+    /// For an instance without an open migration: succeeds if its last one ended at `stage`.
+    fn require_ended(&self, id: &InstanceId, stage: Stage) -> Result<(), Error> {
+        match self.view.status(id).and_then(|status| Some(status.migration.as_ref()?.stage)) {
+            Some(last) if last == stage => Ok(()),
+            Some(Stage::Finished) => Err(too_late(id)),
+            _ => Err(denied(
+                format!("The instance `{id}` has no open migration."),
+                format!("实例 `{id}` 没有正在进行的迁移。"),
+            )),
+        }
+    }
+}
+
+/// A finish promotes only members that the source has connected to. If there is none, it may wait forever, and it rules
+/// out the abort.
+fn can_finish(progress: &MigrationStatus) -> bool {
+    !progress.reached.is_empty() || progress.source.iter().all(|member| member.removed)
+}
+
+fn protected(id: &InstanceId) -> Error {
+    denied(
+        format!(
+            "The instance `{id}` is protected from deletion, and a forced abort deletes its hosted members. Turn off deletion protection with DisableEtcdInstanceDeletionProtection first."
+        ),
+        format!(
+            "实例 `{id}` 已开启删除保护，而强制中止会删除它的托管成员。请先通过 DisableEtcdInstanceDeletionProtection 关闭。"
+        ),
+    )
+}
+
+fn not_reached(id: &InstanceId) -> Error {
+    denied(
+        format!(
+            "The migration of the instance `{id}` cannot be finished, because the source has not connected to any hosted member. See `cetcd migrate status {id}`, or run `cetcd migrate abort {id}`."
+        ),
+        format!(
+            "源集群尚未连接到任何托管成员，因此无法完成实例 `{id}` 的迁移。请查看 `cetcd migrate status {id}`，或执行 `cetcd migrate abort {id}`。"
+        ),
+    )
+}
+
+fn not_ready(id: &InstanceId) -> Error {
+    denied(
+        format!(
+            "The migration of the instance `{id}` is not ready. `cetcd migrate status {id}` shows why. If a member of the source is lost for good, use `--force` (Force)."
+        ),
+        format!(
+            "实例 `{id}` 的迁移尚未就绪，可用 `cetcd migrate status {id}` 查看原因。若源集群有成员已彻底丢失，请使用 `--force`（Force）。"
+        ),
+    )
+}
+
+fn too_late(id: &InstanceId) -> Error {
+    denied(
+        format!("The migration of the instance `{id}` cannot be aborted, because its finish was already requested."),
+        format!("实例 `{id}` 已请求完成迁移，无法再中止。"),
+    )
+}

@@ -1,0 +1,131 @@
+//! Checks the credentials for the source's peer network, without connecting to it.
+
+use std::net::IpAddr;
+
+use cetcd_api::{Error, structures::EtcdPeerCredentials};
+use cetcd_core::{EtcdVersion, InstanceId, member::KeyPair};
+use cetcd_pki::{Authority, CaRefusal, CheckedCa, LeafRequest, inspect, tls::Presents};
+use cetcd_store::migration::{PeerCredentials, PeerIdentity};
+use jiff::{SignedDuration, Timestamp};
+
+use super::invalid;
+use crate::handlers::lookup::time;
+
+/// A certificate that expires sooner is refused, because it cannot be replaced during a migration.
+const SHORTEST_LIFE: SignedDuration = SignedDuration::from_hours(24);
+
+/// Credentials that are valid by themselves.
+pub(super) struct Peers {
+    pub credentials: PeerCredentials,
+    /// When the supplied certificate or CA expires.
+    pub until: Timestamp,
+}
+
+/// Returns only the certificates of a PEM text. etcd refuses a CA file that contains anything else.
+fn certificates(pem: &str) -> String {
+    const BEGIN: &str = "-----BEGIN CERTIFICATE-----";
+    const END: &str = "-----END CERTIFICATE-----";
+    let bodies = pem.split(BEGIN).skip(1).filter_map(|rest| Some(rest.split_once(END)?.0));
+    bodies.flat_map(|body| [BEGIN, body, END, "\n"]).collect()
+}
+
+fn unusable(error: impl std::fmt::Display) -> Error {
+    invalid(format!("`PeerCredentials` cannot be used: {error}."), format!("无法使用 `PeerCredentials`：{error}。"))
+}
+
+impl Peers {
+    /// `address` is the one that a supplied certificate must be valid for.
+    pub fn read(given: &EtcdPeerCredentials, address: Option<IpAddr>, now: Timestamp) -> Result<Self, Error> {
+        let ca = certificates(&given.ca);
+        inspect(&ca).map_err(|_| {
+            invalid("`PeerCredentials.Ca` contains no PEM certificate.", "`PeerCredentials.Ca` 中没有 PEM 格式的证书。")
+        })?;
+        let (identity, until) = match given.certificate.as_deref().filter(|pem| !pem.is_empty()) {
+            Some(pem) => supplied(&ca, KeyPair { cert: certificates(pem), key: given.key.clone() }, address)?,
+            None => authority(&ca, &given.key, now)?,
+        };
+        if until.duration_since(now) < SHORTEST_LIFE {
+            let until = time(until);
+            return Err(invalid(
+                format!("`PeerCredentials` are valid only until {until}. They must be valid for at least a day."),
+                format!("`PeerCredentials` 的有效期截至 {until}，剩余有效期须至少为一天。"),
+            ));
+        }
+        Ok(Self { credentials: PeerCredentials { ca, identity }, until })
+    }
+
+    /// A certificate like the one with which a hosted member will connect to the source.
+    pub fn trial(
+        &self,
+        id: &InstanceId,
+        version: &EtcdVersion,
+        address: Option<IpAddr>,
+        now: Timestamp,
+    ) -> Result<KeyPair, Error> {
+        let (signer, chain) = match &self.credentials.identity {
+            PeerIdentity::Certificate(pair) => return Ok(pair.clone()),
+            PeerIdentity::Authority { signer, chain } => (signer, chain),
+        };
+        let authority = Authority::from_pem(&signer.cert, &signer.key).map_err(unusable)?;
+        let (name, life) = (id.member_name(0), SignedDuration::from_mins(10));
+        let ips = address.into_iter().chain([IpAddr::from([127, 0, 0, 1])]);
+        let request = LeafRequest::new(now).validity(life).common_name(name.clone()).dns(["localhost"]).ips(ips);
+        // It is issued in any case, because the CA's name constraints may forbid it.
+        let mut leaf = authority.issue_peer(&request).map_err(unusable)?;
+        if version.at_least(3, 5) {
+            leaf = authority.issue_client(name.as_str(), now, life).map_err(unusable)?;
+        }
+        Ok(KeyPair { cert: format!("{}{chain}", leaf.cert_pem), key: leaf.key_pem.to_string() })
+    }
+}
+
+fn authority(ca: &str, key: &str, now: Timestamp) -> Result<(PeerIdentity, Timestamp), Error> {
+    let checked = CheckedCa::read(ca, key, "", now).map_err(|refusal| {
+        if matches!(refusal, CaRefusal::KeyMismatch) {
+            return invalid(
+                "The private key does not belong to the peer CA. Without a peer certificate, the key must be the CA's own.",
+                "私钥与 peer CA 不匹配。未提供 peer 证书时，必须使用该 CA 自己的私钥。",
+            );
+        }
+        let (english, chinese) = refusal.texts();
+        invalid(
+            format!("The peer CA and its key cannot be used. {english}"),
+            format!("无法使用该 peer CA 及其私钥。{chinese}"),
+        )
+    })?;
+    let signer = KeyPair { cert: format!("{}{}", checked.cert, checked.issuers), key: checked.key.to_string() };
+    Ok((PeerIdentity::Authority { signer, chain: checked.served_chain.clone() }, checked.not_after))
+}
+
+fn supplied(ca: &str, pair: KeyPair, address: Option<IpAddr>) -> Result<(PeerIdentity, Timestamp), Error> {
+    let Some(address) = address else {
+        return Err(invalid(
+            "`PeerCredentials.Certificate` needs `PeerAddress`. On Kubernetes the members' addresses are not known in advance, so give the CA's key instead.",
+            "`PeerCredentials.Certificate` 需要同时提供 `PeerAddress`。在 Kubernetes 上无法预先知道成员的地址，请改为提供 CA 的私钥。",
+        ));
+    };
+    let presents = Presents { authorities: ca.as_bytes(), certificate: pair.cert.as_bytes(), key: pair.key.as_bytes() };
+    presents.client().map_err(unusable)?;
+    let info = inspect(&pair.cert).map_err(unusable)?;
+    if !info.ips.contains(&address) {
+        return Err(invalid(
+            format!(
+                "`PeerCredentials.Certificate` is not valid for {address}. Issue one with that IP address as a subject alternative name."
+            ),
+            format!("`PeerCredentials.Certificate` 对 {address} 无效。请签发一张主题备用名称中包含该 IP 地址的证书。"),
+        ));
+    }
+    Ok((PeerIdentity::Certificate(pair), info.not_after))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn keys_and_comments_are_dropped_from_a_ca_file() {
+        let one = "-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----";
+        let file = format!("# comment\n{one}\n-----BEGIN PRIVATE KEY-----\nBBBB\n-----END PRIVATE KEY-----\n{one}");
+        assert_eq!(certificates(&file), format!("{one}\n{one}\n"));
+    }
+}

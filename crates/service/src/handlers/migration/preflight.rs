@@ -1,0 +1,274 @@
+//! Checks that the source can be joined. It only reads from the source.
+
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
+
+use cetcd_api::Error;
+use cetcd_cluster::{
+    ClientUrl, ClusterMember, Scheme,
+    external::{Credentials, ExternalCluster, quota},
+};
+use cetcd_core::{EtcdVersion, Instance, external::Attachment, instance::Spec, member::KeyPair};
+use futures::future::join_all;
+use jiff::Timestamp;
+
+use super::unfit;
+use crate::{Service, handlers::lookup::time};
+
+/// The limit for each of the two checks that contact the source. Together they stay below the timeouts of API clients.
+const CHECK_WITHIN: Duration = Duration::from_secs(10);
+/// The most members of a source, as for an attached cluster.
+const MOST_MEMBERS: usize = 16;
+
+/// A source that is healthy.
+pub(super) struct Source {
+    pub members: Vec<ClusterMember>,
+    /// The version of its oldest member. All members have the same minor version.
+    pub version: EtcdVersion,
+    /// The largest backend quota of its members.
+    pub quota_bytes: u64,
+    peer_urls: Vec<ClientUrl>,
+}
+
+fn is_loopback(url: &ClientUrl) -> bool {
+    url.address.socket().map_or_else(|| url.address.host() == "localhost", |socket| socket.ip().is_loopback())
+}
+
+fn use_import(english: &str, chinese: &str) -> Error {
+    unfit(
+        format!("{english} Move the data with `cetcd snapshot import` or `cetcd snapshot restore --new` instead."),
+        format!("{chinese}请改用 `cetcd snapshot import` 或 `cetcd snapshot restore --new` 迁移数据。"),
+    )
+}
+
+fn unchecked(error: impl std::fmt::Display) -> Error {
+    unfit(format!("The source could not be checked: {error}."), format!("无法完成对源集群的检查：{error}。"))
+}
+
+fn too_slow() -> Error {
+    unchecked(format!("no response within {} s", CHECK_WITHIN.as_secs()))
+}
+
+fn peer_url(member: &ClusterMember, text: &str) -> Result<ClientUrl, Error> {
+    let (name, url) = (&member.name, text.parse::<ClientUrl>().ok());
+    url.filter(|url| url.scheme == Scheme::Https).ok_or_else(|| {
+        use_import(
+            &format!(
+                "The source's member {name} has the peer URL {text}, but hosted members require TLS between peers."
+            ),
+            &format!("源集群的成员 {name} 的 peer URL 是 {text}，而托管成员要求成员之间使用 TLS。"),
+        )
+    })
+}
+
+/// Returns the oldest of `versions`, if a hosted member can join all of them.
+fn common_version(versions: &BTreeSet<EtcdVersion>) -> Result<EtcdVersion, Error> {
+    let (Some(oldest), Some(newest)) = (versions.first(), versions.last()) else {
+        return Err(unchecked("no member reported its version"));
+    };
+    if !oldest.has_learners() {
+        return Err(use_import(
+            &format!("The source runs etcd {oldest}, which has no learners. A migration needs 3.4 or later."),
+            &format!("源集群运行的 etcd {oldest} 不支持 learner，迁移需要 3.4 或更高版本。"),
+        ));
+    }
+    if oldest.minor != newest.minor {
+        return Err(unfit(
+            format!("The source's members run etcd {oldest} and {newest}. Finish their upgrade first."),
+            format!("源集群的成员分别运行 etcd {oldest} 和 {newest}。请先完成升级。"),
+        ));
+    }
+    Ok(oldest.clone())
+}
+
+impl Service {
+    /// Reads the source's members, version and quota.
+    pub(super) async fn read_source(&self, instance: &Instance, attachment: &Attachment) -> Result<Source, Error> {
+        self.within(CHECK_WITHIN, Box::pin(self.survey_source(instance, attachment))).await.ok_or_else(too_slow)?
+    }
+
+    async fn survey_source(&self, instance: &Instance, attachment: &Attachment) -> Result<Source, Error> {
+        let reader = &self.clusters.reader;
+        let cluster = self.clusters.targets.external(instance).await.map_err(unchecked)?;
+        let known = self.view.status(&instance.id).and_then(|status| status.external.clone()).unwrap_or_default();
+        let mut urls: BTreeSet<&String> = attachment.endpoints.iter().collect();
+        urls.extend(known.members.iter().filter_map(|member| member.url.as_ref()));
+        let targets = cluster.targets(urls);
+        let probes = join_all(targets.iter().map(|target| reader.probe(target))).await;
+
+        let (mut through, mut versions) = (Vec::new(), BTreeSet::new());
+        for (target, probed) in targets.into_iter().zip(probes) {
+            let url = &target.url;
+            let serving = probed.map_err(|error| {
+                let cause = error.evidence();
+                unfit(
+                    format!("{url} failed a health check ({cause}). Repair or remove that member first. If the endpoint is outdated, run `cetcd attach --update`."),
+                    format!("{url} 未通过健康检查（{cause}）。请先修复或移除该成员。若该地址已不再使用，请执行 `cetcd attach --update`。"),
+                )
+            })?;
+            if serving.cluster_id != attachment.cluster_id {
+                return Err(unchecked(format!("{url} belongs to another cluster")));
+            }
+            versions.extend(serving.version.parse::<EtcdVersion>().ok());
+            through.push(target);
+        }
+        let version = common_version(&versions)?;
+
+        let members = reader.members(&through).await.map_err(unchecked)?;
+        if members.len() > MOST_MEMBERS {
+            return Err(unchecked(format!("it has more than {MOST_MEMBERS} members")));
+        }
+        if let Some(id) = members.iter().find(|member| member.learner || member.name.is_empty()).map(|member| member.id)
+        {
+            return Err(unfit(
+                format!(
+                    "The source's member {id:x} is a learner or has never started. Promote it, or run `etcdctl member remove {id:x}`."
+                ),
+                format!(
+                    "源集群的成员 {id:x} 是 learner 或从未启动。请将其提升，或执行 `etcdctl member remove {id:x}`。"
+                ),
+            ));
+        }
+        if !reader.alarms(&through).await.map_err(unchecked)?.is_empty() {
+            return Err(unfit(
+                "The source has a NOSPACE or CORRUPT alarm. Fix its cause, then run `cetcd disarm`.",
+                "源集群存在 NOSPACE 或 CORRUPT 告警。请排除原因，再执行 `cetcd disarm`。",
+            ));
+        }
+        let mut peer_urls = Vec::new();
+        for member in &members {
+            for text in &member.peer_urls {
+                peer_urls.push(peer_url(member, text)?);
+            }
+        }
+        let mut quota_bytes: u64 = 0;
+        for metrics in join_all(through.iter().map(|target| reader.metrics(target))).await {
+            let found = quota(&metrics.map_err(unchecked)?);
+            quota_bytes =
+                quota_bytes.max(found.ok_or_else(|| unchecked("its metrics do not include the backend quota"))?);
+        }
+        Ok(Source { members, version, quota_bytes, peer_urls })
+    }
+
+    /// Connects to every peer URL of the source as a hosted member will, through the gate for external addresses.
+    pub(super) async fn greet_peers(
+        &self,
+        instance: &Instance,
+        source: &Source,
+        ca: &str,
+        certificate: KeyPair,
+    ) -> Result<(), Error> {
+        let credentials = Credentials::new(Some(ca.to_owned()), Some(certificate), None);
+        let gate = Arc::clone(&self.clusters.gate);
+        let peers = ExternalCluster::new(instance.id.clone(), &instance.account, gate, credentials);
+        let urls: Vec<String> = source.peer_urls.iter().map(ToString::to_string).collect();
+        let targets = peers.targets(&urls);
+        let checks = join_all(targets.iter().map(|target| self.clusters.reader.check_peer(target)));
+        let checks = self.within(CHECK_WITHIN, checks).await.ok_or_else(too_slow)?;
+        let Some((target, error)) = targets.iter().zip(checks).find_map(|(target, one)| Some((target, one.err()?)))
+        else {
+            return Ok(());
+        };
+        let (url, cause) = (&target.url, error.evidence());
+        Err(unfit(
+            format!(
+                "cetcd cannot connect to the source's peer URL {url} ({cause}). Check the route and the firewall, that `PeerCredentials` are of the source's peer CA, and that the source accepts the certificate's name and address. A source with `--peer-auto-tls` has no peer CA: use `cetcd snapshot import` instead."
+            ),
+            format!(
+                "cetcd 无法连接源集群的 peer URL {url}（{cause}）。请检查路由和防火墙、`PeerCredentials` 是否属于源集群的 peer CA，以及源集群是否接受证书中的名称和地址。使用 `--peer-auto-tls` 的源集群没有 peer CA，请改用 `cetcd snapshot import`。"
+            ),
+        ))
+    }
+}
+
+impl Source {
+    /// Whether all members are on the cetcd server's loopback addresses.
+    pub fn is_on_loopback(&self) -> bool {
+        self.peer_urls.iter().all(is_loopback)
+    }
+
+    /// Refuses a loopback peer URL that would lead a hosted member to its own machine or pod instead of the source.
+    pub fn require_routable(&self, attachment: &Attachment, in_pods: bool) -> Result<(), Error> {
+        let is_local = attachment.endpoints.iter().filter_map(|url| url.parse().ok()).any(|url| is_loopback(&url));
+        match self.peer_urls.iter().find(|url| is_loopback(url)) {
+            Some(url) if in_pods || !is_local => Err(unfit(
+                format!(
+                    "Hosted members cannot reach the source's peer URL {url}. Make that member listen on a routable address, and run `etcdctl member update`."
+                ),
+                format!(
+                    "托管成员无法访问源集群的 peer URL {url}。请让该成员监听可路由的地址，并执行 `etcdctl member update`。"
+                ),
+            )),
+            _ => Ok(()),
+        }
+    }
+
+    /// Refuses a smaller quota than the source's. One member that exceeds its quota stops the writes of all members.
+    pub fn require_quota(&self, spec: &Spec) -> Result<(), Error> {
+        let (needed, hosted) = (self.quota_bytes, spec.quota_bytes());
+        if hosted >= needed {
+            return Ok(());
+        }
+        let gb = needed.saturating_mul(2).div_ceil(1_000_000_000);
+        let (english, chinese) = if needed <= cetcd_core::instance::LARGEST_QUOTA {
+            (format!("Use a `DiskSize` of at least {gb}."), format!("请将 `DiskSize` 设为至少 {gb}。"))
+        } else {
+            let most = cetcd_core::instance::LARGEST_QUOTA;
+            (
+                format!("Lower the source's `--quota-backend-bytes` to {most} or less."),
+                format!("请将源集群的 `--quota-backend-bytes` 降至不超过 {most}。"),
+            )
+        };
+        Err(unfit(
+            format!(
+                "The source's backend quota is {needed} bytes, but the hosted members would have {hosted}, and could raise NOSPACE for the whole cluster. {english}"
+            ),
+            format!(
+                "源集群的后端配额为 {needed} 字节，而托管成员只有 {hosted} 字节，可能使整个集群触发 NOSPACE。{chinese}"
+            ),
+        ))
+    }
+
+    /// The risks of migrating to `spec`, each in English and in Chinese. `until` is when the peer credentials expire.
+    pub fn warnings(&self, spec: &Spec, attachment: &Attachment, until: Timestamp) -> Vec<[String; 2]> {
+        let fixed = |texts: [&str; 2]| texts.map(str::to_owned);
+        let mut warnings = vec![fixed([
+            "etcd changes one voter at a time, so the finish passes through a tie. If the link between the two sides fails then, writes stop until it returns. No acknowledged write is lost.",
+            "etcd 每次只能变更一个投票成员，因此完成迁移时会经过双方票数相等的阶段。若此时双方之间的网络中断，写入会暂停，直到网络恢复。已确认的写入不会丢失。",
+        ])];
+        let machines = self.peer_urls.iter().map(|url| url.address.host()).collect::<BTreeSet<_>>().len();
+        if machines > 1 && spec.hosting.is_process() {
+            warnings.push([
+                format!("The source runs on {machines} addresses, but all hosted members run on one machine. After the finish, the cluster does not survive the loss of that machine. Before it, the cluster may not survive the loss of that machine and one member of the source."),
+                format!("源集群分布在 {machines} 个地址上，而所有托管成员都在同一台机器上。完成迁移后，这台机器故障将导致集群不可用；完成之前，这台机器与源集群的一个成员同时故障也可能导致集群不可用。"),
+            ]);
+        }
+        if self.members.len() == 1 {
+            warnings.push(fixed([
+                "The source has one member, so the hosted member stays a learner and serves no clients before the finish. Clients have to move during the finish.",
+                "源集群只有一个成员，因此托管成员在完成迁移之前一直是 learner，不为客户端提供服务。客户端必须在完成迁移的过程中切换。",
+            ]));
+        }
+        if spec.cluster.size == 1 {
+            warnings.push(fixed([
+                "The finish ends with a restart. With one hosted member, clients have to wait for it.",
+                "完成迁移的最后一步是重启成员。只有一个托管成员时，客户端需要等待重启结束。",
+            ]));
+        }
+        warnings.push(fixed([
+            "Clients of the source that sync the member list will receive the hosted members' URLs, which they may be unable to reach or trust. Turn syncing off in those clients first.",
+            "会同步成员列表的源集群客户端将得到托管成员的 URL，而它们可能无法访问或不信任这些地址。请先在这些客户端中关闭同步。",
+        ]));
+        if attachment.auth_enabled {
+            warnings.push(fixed([
+                "Authentication is on. Users and roles carry over, but the source's JWT tokens are not valid on the hosted members, so clients have to log in again.",
+                "源集群已开启认证。用户和角色会保留，但源集群的 JWT 令牌在托管成员上无效，客户端需要重新登录。",
+            ]));
+        }
+        let until = time(until);
+        warnings.push([
+            format!("Finish or abort the migration before {until}, when the peer credentials expire."),
+            format!("peer 凭证将于 {until} 过期，请在此之前完成或中止迁移。"),
+        ]);
+        warnings
+    }
+}

@@ -1,0 +1,227 @@
+//! StartEtcdMigration: turns an external instance into a hosted one whose members join the source.
+
+use std::net::IpAddr;
+
+use cetcd_api::{
+    Effect, Error,
+    actions::{StartEtcdMigration, StartEtcdMigrationRequest, StartEtcdMigrationResponse},
+};
+use cetcd_core::{
+    EtcdVersion, Instance, InstanceId, Task,
+    external::network::Allowed,
+    instance::{ClusterSpec, DEFAULT_DISK_SIZE_GB, DEFAULT_SIZE, Spec},
+    migration::{Goal, Migration},
+    task::TaskKind,
+    tuning::Tuning,
+};
+use cetcd_store::{Compare, migration, records, user_ca};
+
+use super::{denied, invalid, peers::Peers, preflight::Source, unfit};
+use crate::{
+    Context, Handler, Service,
+    changes::admission::Intent,
+    handlers::{
+        external::scope::only_for_external,
+        instances::{parameters, settings::too_short},
+    },
+};
+
+impl Handler<StartEtcdMigration> for Service {
+    async fn handle(
+        &self,
+        context: &Context,
+        request: StartEtcdMigrationRequest,
+    ) -> Result<StartEtcdMigrationResponse, Error> {
+        let known = self.visible(context, &request.instance_id)?;
+        let id = &known.id;
+        require_effects(context, id, &request)?;
+        let attachment = known.spec.hosting.external().ok_or_else(|| only_for_external(id, "StartEtcdMigration"))?;
+        self.require_unchanging(&known)?;
+        if self.view.status(id).is_none_or(|status| status.observed_generation == 0) {
+            return Err(not_observed(id));
+        }
+        let mut wanted =
+            Instance { spec: self.hosted_spec(context, &known.spec, &request)?, ..Instance::clone(&known) };
+        let in_pods = wanted.spec.hosting.kubernetes().is_some();
+        let peer_address = self.peer_address(request.peer_address.as_deref(), in_pods)?;
+        let ports = peer_address.map_or(0, |_| usize::from(wanted.spec.cluster.size));
+        self.require_peer_ports(&known, ports)?;
+        let peers = Peers::read(&request.peer_credentials, peer_address, context.now)?;
+        let client_ca = request.client_ca.as_ref().map(|ca| self.requested_ca(context, ca, "ClientCa")).transpose()?;
+
+        let source = self.read_source(&known, attachment).await?;
+        let version = self.joining_version(&source, request.etcd_version.as_deref(), in_pods)?;
+        wanted.spec.cluster.version = version.clone();
+        wanted.spec.requests.credentials.user_ca = client_ca.is_some();
+        if let Some(ca) = &client_ca {
+            ca.require_fit(&wanted, None, &self.cluster_domain)?;
+        }
+        source.require_quota(&wanted.spec)?;
+        source.require_routable(attachment, in_pods)?;
+        if !in_pods && !source.is_on_loopback() && peer_address.is_none_or(|address| address.is_loopback()) {
+            return Err(needs_peer_address());
+        }
+        let trial = peers.trial(id, &version, peer_address, context.now)?;
+        self.greet_peers(&known, &source, &peers.credentials.ca, trial).await?;
+
+        let warnings = source.warnings(&wanted.spec, attachment, peers.until);
+        let warnings = warnings.into_iter().map(|texts| context.language.of(texts)).collect();
+        let response = StartEtcdMigrationResponse { etcd_version: version.to_string(), warnings };
+        if request.check_only == Some(true) {
+            return Ok(response);
+        }
+        let _ports_alone = self.enter_port_queue(context).await;
+        self.require_peer_ports(&known, ports)?;
+        self.retry(id.as_str(), || async {
+            let _alone = self.queues.enter(id.as_str()).await;
+            let current = self.stored(context, id.as_str()).await?;
+            if !current.value.spec.is_same_but_for_meta(&known.spec) {
+                return Err(changed_meanwhile(id));
+            }
+            self.require_view(current.revision).await?;
+            let gate = Box::pin(self.gate(context, &current, Intent::Change)).await?;
+            let generation = current.value.generation + 1;
+            let mut instance = Instance { generation, ..wanted.clone() };
+            instance.spec.meta = current.value.spec.meta.clone();
+            let open = Migration { generation, source: attachment.clone(), goal: Goal::Join, peer_address };
+            instance.spec.requests.migration = Some(Box::new(open));
+            let (_, txn) = self.admit(context, *gate, &instance.spec)?;
+            let task = Task::accepted(self.entropy.uuid(), TaskKind::StartMigration, &instance, context.now);
+            let mut txn = txn
+                .when(Compare::absent(records::task_key(&task)))
+                .then(records::put_instance(&instance))
+                .then(records::put_task(&task))
+                .then(migration::put(&self.sealer, id, &peers.credentials));
+            if let Some(ca) = &client_ca {
+                txn = txn.then(user_ca::put(&self.sealer, id, &ca.supplied));
+            }
+            Ok(self.commit(txn).await?.then_some(()))
+        })
+        .await?;
+        Ok(response)
+    }
+}
+
+impl Service {
+    /// The desired state of the hosted instance, still with the version of the external one.
+    fn hosted_spec(
+        &self,
+        context: &Context,
+        external: &Spec,
+        request: &StartEtcdMigrationRequest,
+    ) -> Result<Spec, Error> {
+        let first = self.networks.0.iter().find_map(|vpc| self.networks.vpc(&context.region, &vpc.id));
+        let vpc_id = request.vpc_id.clone().or_else(|| first.map(|vpc| vpc.id.clone())).unwrap_or_default();
+        let mut subnet_ids = request.subnet_ids.clone().unwrap_or_default();
+        let vpc = parameters::check_subnets(&vpc_id, &subnet_ids, &context.region, &self.networks)?;
+        if subnet_ids.is_empty() {
+            subnet_ids = vpc.subnets.iter().map(|subnet| subnet.id.clone()).collect();
+        }
+        let tuning = Tuning {
+            max_request_bytes: Some(request.max_request_bytes),
+            max_txn_ops: Some(request.max_txn_ops),
+            heartbeat_interval: request.heartbeat_interval,
+            election_timeout: request.election_timeout,
+            ..Tuning::default()
+        };
+        if let Some(least) = tuning.too_short_election() {
+            return Err(too_short(least));
+        }
+        let disk_size = |gb: u64| u32::try_from(gb).map_err(|_| Error::wrong_value(gb, "DiskSize"));
+        let cluster = ClusterSpec {
+            vpc_id,
+            service_subnet_id: subnet_ids.first().cloned().ok_or_else(|| Error::missing_parameter("SubnetIds"))?,
+            subnet_ids,
+            size: request.size.map_or(Ok(DEFAULT_SIZE), |size| parameters::size(size, "Size"))?,
+            disk_size_gb: request.disk_size.map_or(Ok(DEFAULT_DISK_SIZE_GB), disk_size)?,
+            tuning,
+            ..ClusterSpec::new(external.cluster.version.clone())
+        };
+        Ok(Spec { cluster, hosting: vpc.on_kubernetes().into(), ..external.clone() })
+    }
+
+    fn peer_address(&self, given: Option<&str>, in_pods: bool) -> Result<Option<IpAddr>, Error> {
+        let Some(text) = given.filter(|text| !text.is_empty()) else { return Ok(None) };
+        if in_pods {
+            return Err(invalid(
+                "`PeerAddress` does not apply on Kubernetes, where the source connects to the members' Services.",
+                "`PeerAddress` 不适用于 Kubernetes：源集群会直接连接各成员的 Service。",
+            ));
+        }
+        let address = text.parse::<IpAddr>().ok().filter(|address| Allowed::All.check(*address).is_ok());
+        let address = address.ok_or_else(|| {
+            invalid(
+                format!(
+                    "`PeerAddress` must be a unicast IP address without a port, such as 192.0.2.10 (got `{text}`)."
+                ),
+                format!("`PeerAddress` 必须是不带端口的单播 IP 地址，例如 192.0.2.10（实际为 `{text}`）。"),
+            )
+        })?;
+        if self.limits.public_ports == 0 {
+            return Err(denied(
+                "Hosted members cannot listen on `PeerAddress`, because the server's `internet.enabled` is off.",
+                "服务器的 `internet.enabled` 已关闭，托管成员无法监听 `PeerAddress`。",
+            ));
+        }
+        Ok(Some(address.to_canonical()))
+    }
+
+    /// The requested version, or the newest of the source's minor version. An installed one is preferred.
+    fn joining_version(&self, source: &Source, given: Option<&str>, in_pods: bool) -> Result<EtcdVersion, Error> {
+        let (installed, offered) = if in_pods {
+            (Vec::new(), self.images.clone())
+        } else {
+            (self.versions.installed(), self.versions.available())
+        };
+        let (major, minor) = (source.version.major, source.version.minor);
+        if in_pods && !source.version.at_least(3, 5) {
+            return Err(unfit(
+                "A migration to Kubernetes needs etcd 3.5 or later, because older members cannot pass the source's check of their pod addresses. Upgrade the source, or use `cetcd snapshot import`.",
+                "迁移到 Kubernetes 需要 etcd 3.5 或更高版本，因为更早版本的成员无法通过源集群对其 Pod 地址的检查。请升级源集群，或改用 `cetcd snapshot import`。",
+            ));
+        }
+        let candidates = match given {
+            Some(text) => vec![parameters::version(text, &offered)?],
+            None => offered,
+        };
+        let fitting = candidates.into_iter().filter(|version| (version.major, version.minor) == (major, minor));
+        fitting.max_by_key(|version| (installed.contains(version), version.clone())).ok_or_else(|| {
+            unfit(
+                format!("The source runs etcd {major}.{minor}, and hosted members must join with the same minor version. Choose or install one of it (see `cetcd versions`), and upgrade after the migration."),
+                format!("源集群运行的是 etcd {major}.{minor}，托管成员必须以相同的次版本加入。请选择或安装该次版本（见 `cetcd versions`），迁移完成后再升级。"),
+            )
+        })
+    }
+}
+
+fn require_effects(context: &Context, id: &InstanceId, request: &StartEtcdMigrationRequest) -> Result<(), Error> {
+    let resource = context.instance(id.as_str());
+    if request.client_ca.is_some() {
+        context.require_effect(Effect::CHOOSES_CA, &resource)?;
+    }
+    if request.peer_address.as_deref().is_some_and(|text| !text.is_empty()) {
+        context.require_effect(Effect::OPENS_PUBLIC_ADDRESS, &resource)?;
+    }
+    Ok(())
+}
+
+fn needs_peer_address() -> Error {
+    invalid(
+        "The source runs on other machines, so `PeerAddress` (--peer-address) must be an IP address of the cetcd server that they can connect to.",
+        "源集群运行在其他机器上，因此 `PeerAddress`（--peer-address）必须是这些机器能够连接的 cetcd 服务器 IP 地址。",
+    )
+}
+
+fn not_observed(id: &InstanceId) -> Error {
+    denied(
+        format!("The instance `{id}` has not had its first health check yet. Try again in a few seconds."),
+        format!("实例 `{id}` 尚未完成首次健康检查，请几秒后重试。"),
+    )
+}
+
+fn changed_meanwhile(id: &InstanceId) -> Error {
+    denied(
+        format!("The instance `{id}` was changed during the preflight check. Try again."),
+        format!("实例 `{id}` 在预检期间发生了变更，请重试。"),
+    )
+}
