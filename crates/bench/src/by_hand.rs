@@ -25,13 +25,15 @@ const CLIENT_PORT: u16 = 2379;
 const PEER_PORT: u16 = 2380;
 
 /// Flags that name a file, and the file that takes its place.
-const FILES: [(&str, &str); 7] = [
+const FILES: [(&str, &str); 9] = [
     ("client-crl-file", "revoked.crl"),
     ("cert-file", "server.pem"),
     ("key-file", "server-key.pem"),
     ("trusted-ca-file", "ca.pem"),
     ("peer-cert-file", "peer.pem"),
     ("peer-key-file", "peer-key.pem"),
+    ("peer-client-cert-file", "peer.pem"),
+    ("peer-client-key-file", "peer-key.pem"),
     ("peer-trusted-ca-file", "ca.pem"),
 ];
 
