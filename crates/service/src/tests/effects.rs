@@ -287,10 +287,14 @@ async fn explicit_deny_holds_for_every_declared_effect() {
         let (world, request) = scenario(info.name, effect, parameter).await;
         let before = world.bench.everything().await;
         for permission in effect.needs.iter().chain(effect.blocked_by) {
+            // If a deny blocks several effects of the request, the refusal names the first one.
+            let of_request = info.effects.iter().filter(|one| one.parameters.is_empty() || one.effect == effect);
+            let is_blocked = |one: &&Effect| one.needs.contains(permission) || one.blocked_by.contains(permission);
+            let named = of_request.map(|one| one.effect).find(is_blocked).unwrap();
             let permission = format!("{}:{permission}", info.product.name());
             let answer = world.send_as(&[&everything, &policy("deny", &permission, "*")], info.name, &request).await;
             let message = refusal(answer, Code::AuthFailureUnauthorizedOperation);
-            assert!(message.contains(&permission) && message.contains(effect.text[0]), "{message}");
+            assert!(message.contains(&permission) && message.contains(named.text[0]), "{message}");
             assert_eq!(world.bench.everything().await, before, "{} {parameter}", info.name);
         }
         // Without a deny, the action's own permission is enough unless the effect needs an allow.
