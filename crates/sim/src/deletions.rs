@@ -2,7 +2,8 @@
 //!
 //! The properties: no acknowledged write is lost, cetcd never destroys the volume of a member, garbage collection never ends
 //! one, and the instance becomes healthy again without help. The user spares the last copies: pods are deleted only if that
-//! leaves a majority of the voters with their volumes.
+//! leaves a majority of the voters with their volumes. If all Services get new addresses after a voter has lost its data, the
+//! instance may wait for a person instead, because cetcd cannot compare all voters.
 
 use std::{
     collections::BTreeMap,
@@ -106,6 +107,13 @@ impl State {
             }
         }
         self.host.kubernetes = Some(kubernetes);
+    }
+
+    /// Whether the data of some voter is gone.
+    fn lacks_a_voter(&self, id: &InstanceId) -> bool {
+        let Some(cluster) = self.host.clusters.get(id) else { return false };
+        let all = self.host.of(id).filter_map(|(_, member)| member.data);
+        all.filter(|data| cluster.has_voter(data.id)).count() < cluster.voters()
     }
 
     /// Whether a majority of the voters keeps its data if this member loses its own, now and after the next removal.
@@ -277,8 +285,10 @@ impl Scenario {
             && status.members.iter().all(|record| {
                 model.keeps_claim(record.ordinal) && model.address(Some(record.ordinal)) == Some(record.client.ip())
             });
-        let how =
-            state.unsettled(&self.id).or_else(|| (!is_in_place).then(|| "differs from its objects".to_owned()))?;
+        let is_excused =
+            status.objects.readdressed && state.lacks_a_voter(&self.id) && state.waits_for_a_person(&self.id);
+        let differs = || (!is_in_place && !is_excused).then(|| "differs from its objects".to_owned());
+        let how = state.unsettled(&self.id).or_else(differs)?;
         Some(format!("{how}; it is at {:?}", status.activity))
     }
 
