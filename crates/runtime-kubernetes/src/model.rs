@@ -16,7 +16,7 @@ use k8s_openapi::{api::core::v1::Namespace, apimachinery::pkg::apis::meta::v1::T
 use crate::{
     Options,
     changes::{Change, Heard, Verb, with_any_address},
-    manifests::{Manifests, name},
+    manifests::{Manifests, SIZE, name},
     object::{DATA, Kind, MEMBER_DATA, NO_DATA, Object, Present, QUARANTINED, VALIDITY},
 };
 
@@ -110,8 +110,10 @@ impl Model {
                     fields.metadata().annotations.iter().flatten().for_each(|(key, value)| found.annotate(key, value));
                 }),
                 // Pod settings, node ports and quotas are not modelled.
-                Verb::Merge(_) | Verb::RetryResize(..) => {}
-                // This Kubernetes cannot resize a pod in place.
+                Verb::Merge(_) => {}
+                // The model has no backoff, so a retry that changed nothing would repeat for ever.
+                Verb::RetryResize(_, size) => self.edit(object.kind(), object.name(), |pod| pod.annotate(SIZE, &size)),
+                // This Kubernetes cannot resize the pod of a stopped member in place.
                 Verb::Resize(..) | Verb::Delete | Verb::ForceDelete => self.remove(object.kind(), object.name(), false),
             }
         }
