@@ -111,9 +111,9 @@ impl Model {
                 }),
                 // Pod settings, node ports and quotas are not modelled.
                 Verb::Merge(_) => {}
-                // The model has no backoff, so a retry that changed nothing would repeat for ever.
+                // Resizing a running member's pod always succeeds. The model has no backoff to end failing retries.
                 Verb::RetryResize(_, size) => self.edit(object.kind(), object.name(), |pod| pod.annotate(SIZE, &size)),
-                // This Kubernetes cannot resize the pod of a stopped member in place.
+                // Resizing a stopped member's pod takes the fallback for old Kubernetes versions: the pod is deleted.
                 Verb::Resize(..) | Verb::Delete | Verb::ForceDelete => self.remove(object.kind(), object.name(), false),
             }
         }

@@ -287,7 +287,7 @@ async fn explicit_deny_holds_for_every_declared_effect() {
         let (world, request) = scenario(info.name, effect, parameter).await;
         let before = world.bench.everything().await;
         for permission in effect.needs.iter().chain(effect.blocked_by) {
-            // If a deny blocks several effects of the request, the refusal names the first one.
+            // If a deny blocks several effects of a request, the error names the first. It always blocks `effect`.
             let of_request = info.effects.iter().filter(|one| one.parameters.is_empty() || one.effect == effect);
             let is_blocked = |one: &&Effect| one.needs.contains(permission) || one.blocked_by.contains(permission);
             let named = of_request.map(|one| one.effect).find(is_blocked).unwrap();
