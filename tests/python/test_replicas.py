@@ -84,12 +84,15 @@ def test_without_a_quorum_of_the_store_clusters_go_on_and_the_api_says_so_and_al
     server = three.servers[0]
     for place in (0, 1):
         three.store.kill(place)
-    assert "metadata store" in str(refused("ServiceUnavailable", lambda: described(Sdk(server), three.instance)))
-    assert server.get("/readyz")[0] == 503
-    with three.client() as client:
-        client.put("meanwhile", "it serves")
-    next(iter(member_processes(server, three.instance).values())).kill()
-    three.store.revive(0, 1)
+    try:
+        assert "metadata store" in str(refused("ServiceUnavailable", lambda: described(Sdk(server), three.instance)))
+        # Readiness follows a periodic write test, which may fail later than the request did.
+        until("it is not ready", lambda: server.get("/readyz")[0] == 503, 20)
+        with three.client() as client:
+            client.put("meanwhile", "it serves")
+        next(iter(member_processes(server, three.instance).values())).kill()
+    finally:
+        three.store.revive(0, 1)
     until("the member is back", lambda: len(member_processes(server, three.instance)) == 3)
     until_idle(Sdk(server), three.instance)
 
