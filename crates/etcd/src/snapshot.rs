@@ -8,7 +8,7 @@ use std::{
     path::Path,
 };
 
-use sha2::{Digest, Sha256};
+use ring::digest::{Context, SHA256};
 
 use crate::{bolt, pages};
 
@@ -60,7 +60,8 @@ pub struct SnapshotBucket {
 /// Checks a snapshot while it goes by, and tells what is in it: its SHA-256, its length and the pages of its
 /// database. Takes about 5 MiB of memory for each GiB, and no more than a core for it.
 pub struct SnapshotCheck {
-    hash: Sha256,
+    /// From `ring`, whose assembly is faster than `sha2` on processors without SHA instructions.
+    hash: Context,
     database: bolt::Reader,
     bytes: u64,
     /// The hash at the end is no part of what is hashed, and the end is known only when it is there.
@@ -78,7 +79,7 @@ impl SnapshotCheck {
     /// have grown beyond the one that it is compared with.
     pub fn until(revision: i64) -> Self {
         Self {
-            hash: Sha256::new(),
+            hash: Context::new(&SHA256),
             database: bolt::Reader::new(revision),
             bytes: 0,
             last: Vec::with_capacity(2 * HASH_BYTES),
@@ -125,7 +126,10 @@ impl SnapshotCheck {
 
     /// Completes a database that came without a hash, and returns that hash.
     pub(crate) fn append_hash(&mut self) -> [u8; HASH_BYTES] {
-        let hash: [u8; HASH_BYTES] = self.hash.clone().chain_update(&self.last).finalize().into();
+        let mut whole = self.hash.clone();
+        whole.update(&self.last);
+        let mut hash = [0; HASH_BYTES];
+        hash.copy_from_slice(whole.finish().as_ref());
         self.update(&hash);
         hash
     }
@@ -142,7 +146,7 @@ impl SnapshotCheck {
     }
 
     fn has_valid_hash(&self) -> bool {
-        self.last == <[u8; HASH_BYTES]>::from(self.hash.clone().finalize())
+        self.last == self.hash.clone().finish().as_ref()
     }
 }
 
