@@ -324,6 +324,15 @@ impl Write for Plain {
     }
 }
 
+/// Allocates disk space for the `bytes` that are about to be written, which makes the writes cheaper. The file's length
+/// stays. A failure is ignored: not every file system can do this, and a full disk fails the writes.
+pub(crate) fn preallocate(file: &File, bytes: u64) {
+    #[cfg(target_os = "linux")]
+    let _ = rustix::fs::fallocate(file, rustix::fs::FallocateFlags::KEEP_SIZE, 0, bytes);
+    #[cfg(not(target_os = "linux"))]
+    let _ = (file, bytes);
+}
+
 /// Whether a plain snapshot has the length and ends in the hash that are expected of it.
 pub(crate) fn ends_as(plain: &File, expected: &Contents) -> io::Result<bool> {
     let bytes = plain.metadata()?.len();

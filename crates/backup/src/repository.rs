@@ -328,6 +328,9 @@ impl Repository {
             other => other,
         };
         let data = self.store.read(&name, 0).await.map_err(missing)?;
+        if let Some(file) = file.as_ref().filter(|_| pace == Pace::Reading) {
+            pipeline::preallocate(file, manifest.contents.bytes);
+        }
         pipeline::bring_out(&subject, manifest.contents.clone(), data, file, pace, progress).await?;
         Ok(manifest)
     }

@@ -141,7 +141,11 @@ impl Analyses {
 
         let file = self.backups.open_plain(snapshot, &step.download).await?;
         let (options, control, _cancel) = (options.clone(), Arc::clone(&step.scan), CancelOnDrop(&step.scan));
-        Ok(tokio::task::spawn_blocking(move || keyspace::analyze(&file, &options, &control)).await??)
+        let scan = move || (keyspace::analyze(&file, &options, &control), file);
+        let (analysis, file) = tokio::task::spawn_blocking(scan).await?;
+        // Freeing a large file takes time, so the result does not wait for it.
+        tokio::task::spawn_blocking(move || drop(file));
+        Ok(analysis?)
     }
 }
 

@@ -78,6 +78,7 @@ impl Repository {
         let started_at = self.clock.now();
         let writing_plain = || Error::io("write the imported snapshot");
         let file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(&plain).map_err(writing_plain())?;
+        let allocated = file.try_clone().map_err(writing_plain())?;
         let mut object = self.store.create(&Part::Data.of(instance, id)).await?;
 
         let (to_unpack, queue) = mpsc::channel(CHUNKS);
@@ -86,7 +87,8 @@ impl Repository {
         let (sealed, mut pieces) = mpsc::channel::<Bytes>(PIECES);
         let unpacking = Pace::Background.run("import-unpack", move || {
             let input = Chunks { queue, current: Bytes::new() };
-            snapshot_file::read(input, size, limits, &mut Fork { to_seal, to_write, plain, local_members })
+            let mut fork = Fork { to_seal, to_write, plain, file: allocated, local_members };
+            snapshot_file::read(input, size, limits, &mut fork)
         })?;
         let subject = Subject { key: key.clone(), instance: instance.clone(), id: id.clone() };
         let entropy = Arc::clone(&self.entropy);
@@ -188,13 +190,16 @@ struct Fork {
     to_seal: mpsc::Sender<Vec<Bytes>>,
     to_write: mpsc::Sender<Bytes>,
     plain: PathBuf,
+    file: File,
     local_members: u8,
 }
 
 impl Sink for Fork {
     fn begin(&mut self, bytes: u64) -> io::Result<()> {
         let needed = bytes + u64::from(self.local_members) * (bytes + WAL_BYTES);
-        require_room(self.plain.parent().unwrap_or(&self.plain), needed)
+        require_room(self.plain.parent().unwrap_or(&self.plain), needed)?;
+        pipeline::preallocate(&self.file, bytes);
+        Ok(())
     }
 
     fn write(&mut self, part: Vec<u8>) -> io::Result<()> {
