@@ -109,18 +109,22 @@ impl State {
         self.host.kubernetes = Some(kubernetes);
     }
 
+    /// Counts the voters that have their data, leaving out the member `except`.
+    fn voters_with_data(&self, id: &InstanceId, except: Option<u32>) -> usize {
+        let Some(cluster) = self.host.clusters.get(id) else { return 0 };
+        let members = self.host.of(id).filter(|(ordinal, _)| Some(*ordinal) != except);
+        members.filter_map(|(_, member)| member.data).filter(|data| cluster.has_voter(data.id)).count()
+    }
+
     /// Whether the data of some voter is gone.
     fn lacks_a_voter(&self, id: &InstanceId) -> bool {
-        let Some(cluster) = self.host.clusters.get(id) else { return false };
-        let all = self.host.of(id).filter_map(|(_, member)| member.data);
-        all.filter(|data| cluster.has_voter(data.id)).count() < cluster.voters()
+        self.host.clusters.get(id).is_some_and(|cluster| self.voters_with_data(id, None) < cluster.voters())
     }
 
     /// Whether a majority of the voters keeps its data if this member loses its own, now and after the next removal.
     fn can_lose(&self, id: &InstanceId, ordinal: u32) -> bool {
         let Some(cluster) = self.host.clusters.get(id) else { return false };
-        let others = self.host.of(id).filter(|(other, _)| *other != ordinal).filter_map(|(_, member)| member.data);
-        let holders = others.filter(|data| cluster.has_voter(data.id)).count();
+        let holders = self.voters_with_data(id, Some(ordinal));
         let size = self.audit.instances.get(id).map_or(0, |instance| instance.spec.cluster.size);
         let is_recovering = self.audit.status.get(id).is_none_or(|status| status.quorum.describe().is_some());
         size > 1
