@@ -1,12 +1,16 @@
 //! From an action's name to its typed handler.
+//!
+//! Rust compiles generic functions and `async fn` bodies in the crate that uses them. Other crates therefore reach the
+//! handlers of [`Service`] through plain functions that return boxed futures, and the handlers are compiled only here.
 
 use std::future::Future;
 
-use cetcd_api::{Action, ActionInfo, DRY_RUN, Error, Input};
+use cetcd_api::{Action, ActionInfo, DRY_RUN, Error, Input, actions};
+use futures::future::BoxFuture;
 use serde::Serialize;
 use serde_json::Value;
 
-use crate::{Context, audit, authorize, dry_run};
+use crate::{Context, Service, audit, authorize, dry_run};
 
 /// Carries out one action. The request is decoded and checked as far as its declaration goes; the response has no
 /// RequestId, which the envelope adds.
@@ -14,6 +18,16 @@ pub trait Handler<A: Action>: Send + Sync {
     /// Answers a request.
     fn handle(&self, context: &Context, request: A::Request)
     -> impl Future<Output = Result<A::Response, Error>> + Send;
+}
+
+/// Calls a [`Handler`] from another crate without compiling the handler again.
+pub trait BoxedHandler<A: Action> {
+    /// Same as [`Handler::handle`].
+    fn handle_boxed<'a>(
+        &'a self,
+        context: &'a Context,
+        request: A::Request,
+    ) -> BoxFuture<'a, Result<A::Response, Error>>;
 }
 
 /// Refuses a request that does not apply to the kind of instance that it names.
@@ -41,24 +55,49 @@ impl Outcome {
     }
 }
 
-/// Carries out every action of the registry: implemented for every type that has all handlers.
+/// The caller's own check of a request. It runs after decoding and authorization.
+pub type Admit<'a> = Box<dyn FnOnce() -> Result<(), Error> + Send + 'a>;
+
+/// Carries out every action of the registry. Implementations call [`route`].
 pub trait Dispatch: Send + Sync + 'static {
-    /// Decodes `input`, decides whether the caller may do this, asks `admit` (the last check, which needs to know that the request is whole), and lets the
-    /// handler answer.
-    fn dispatch(
-        &self,
-        context: &Context,
+    /// Decodes `input`, authorizes the caller, calls `admit` and runs the handler.
+    fn dispatch<'a>(
+        &'a self,
+        context: &'a Context,
         action: &'static ActionInfo,
-        input: Input<'_>,
-        admit: impl FnOnce() -> Result<(), Error> + Send,
-    ) -> impl Future<Output = Outcome> + Send;
+        input: Input<'a>,
+        admit: impl FnOnce() -> Result<(), Error> + Send + 'a,
+    ) -> BoxFuture<'a, Outcome>;
+}
+
+impl Dispatch for Service {
+    fn dispatch<'a>(
+        &'a self,
+        context: &'a Context,
+        action: &'static ActionInfo,
+        input: Input<'a>,
+        admit: impl FnOnce() -> Result<(), Error> + Send + 'a,
+    ) -> BoxFuture<'a, Outcome> {
+        route_to_service(self, context, action, input, Box::new(admit))
+    }
+}
+
+#[inline(never)]
+fn route_to_service<'a>(
+    service: &'a Service,
+    context: &'a Context,
+    action: &'static ActionInfo,
+    input: Input<'a>,
+    admit: Admit<'a>,
+) -> BoxFuture<'a, Outcome> {
+    route(service, context, action, input, admit)
 }
 
 async fn run<A: Action, S: Handler<A> + Screen>(
     service: &S,
     context: &Context,
     input: Input<'_>,
-    admit: impl FnOnce() -> Result<(), Error> + Send,
+    admit: Admit<'_>,
 ) -> Outcome {
     let (request, is_dry_run) = match cetcd_api::decode_change::<A>(input) {
         Ok(decoded) => decoded,
@@ -78,31 +117,43 @@ async fn run<A: Action, S: Handler<A> + Screen>(
     Outcome { result: result.map(|response| cetcd_api::success(&response, id)), parameters, is_dry_run }
 }
 
+/// A separate function keeps each action's future out of the stack frame of [`route`] in unoptimised builds.
+fn run_boxed<'a, A: Action, S: Handler<A> + Screen>(
+    service: &'a S,
+    context: &'a Context,
+    input: Input<'a>,
+    admit: Admit<'a>,
+) -> BoxFuture<'a, Outcome> {
+    Box::pin(run::<A, S>(service, context, input, admit))
+}
+
 macro_rules! dispatch_all {
     ($($action:ident),* $(,)?) => {
-        impl<S> Dispatch for S
-        where
-            S: Screen + Send + Sync + 'static $(+ Handler<cetcd_api::actions::$action>)*,
-        {
-            async fn dispatch(
-                &self,
-                context: &Context,
-                action: &'static ActionInfo,
-                input: Input<'_>,
-                admit: impl FnOnce() -> Result<(), Error> + Send,
-            ) -> Outcome {
-                match action.name {
-                    $(
-                        stringify!($action) => {
-                            // In a box of its own: else every request would move what the largest of all handlers needs.
-                            Box::pin(run::<cetcd_api::actions::$action, S>(self, context, input, admit)).await
-                        }
-                    )*
-                    // The registry and this list are one and the same, so this is never reached.
-                    _ => Outcome::failed(Error::internal()),
-                }
+        /// Implements [`Dispatch`] for a type that has every handler.
+        pub fn route<'a, S: Screen $(+ Handler<actions::$action>)*>(
+            service: &'a S,
+            context: &'a Context,
+            action: &'static ActionInfo,
+            input: Input<'a>,
+            admit: Admit<'a>,
+        ) -> BoxFuture<'a, Outcome> {
+            match action.name {
+                $(stringify!($action) => run_boxed::<actions::$action, S>(service, context, input, admit),)*
+                // The registry and this list are one and the same, so this is never reached.
+                _ => Box::pin(async { Outcome::failed(Error::internal()) }),
             }
         }
+
+        $(impl BoxedHandler<actions::$action> for Service {
+            #[inline(never)]
+            fn handle_boxed<'a>(
+                &'a self,
+                context: &'a Context,
+                request: <actions::$action as Action>::Request,
+            ) -> BoxFuture<'a, Result<<actions::$action as Action>::Response, Error>> {
+                Box::pin(Handler::<actions::$action>::handle(self, context, request))
+            }
+        })*
     };
 }
 

@@ -35,7 +35,7 @@ pub use audit::AuditOptions;
 pub use authorize::Access;
 pub use changes::queue::Queues;
 pub use context::Context;
-pub use dispatch::{Dispatch, Handler, Outcome, Screen};
+pub use dispatch::{Admit, BoxedHandler, Dispatch, Handler, Outcome, Screen, route};
 pub use dry_run::RequestStore;
 pub use error::Error;
 pub use handlers::{

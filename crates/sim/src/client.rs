@@ -19,7 +19,7 @@ use cetcd_controller::World;
 use cetcd_core::{InstanceId, instance::Security, operation::OperationKind};
 use cetcd_driver::Task;
 use cetcd_service::{
-    Access, Context, Handler, Service,
+    Access, BoxedHandler, Context, Service,
     accounts::ROOT_ACCOUNT,
     upkeep::{Expiry, Patching},
 };
@@ -366,14 +366,14 @@ impl Client {
 
     async fn send<A: Action>(&self, request: A::Request) -> Result<(), Error>
     where
-        Service: Handler<A>,
+        Service: BoxedHandler<A>,
     {
         self.call::<A>(request).await.map(drop)
     }
 
     async fn call<A: Action>(&self, request: A::Request) -> Result<A::Response, Error>
     where
-        Service: Handler<A>,
+        Service: BoxedHandler<A>,
     {
         let context = Context {
             request_id: uuid::Uuid::nil(),
@@ -386,7 +386,7 @@ impl Client {
             source_ip: std::net::Ipv4Addr::LOCALHOST.into(),
             now: self.0.world.clock.now(),
         };
-        let result = self.following(Box::pin(Handler::<A>::handle(&self.0.service, &context, request))).await;
+        let result = self.following(BoxedHandler::<A>::handle_boxed(&self.0.service, &context, request)).await;
         if let Err(error) = &result {
             self.0.sim.state().note(format_args!("{} fails: {error}", A::INFO.name));
         }

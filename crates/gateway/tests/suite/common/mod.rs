@@ -78,6 +78,18 @@ macro_rules! answers {
 }
 for_each_action!(answers);
 
+impl cetcd_service::Dispatch for Fake {
+    fn dispatch<'a>(
+        &'a self,
+        context: &'a Context,
+        action: &'static cetcd_api::ActionInfo,
+        input: cetcd_api::Input<'a>,
+        admit: impl FnOnce() -> Result<(), ApiError> + Send + 'a,
+    ) -> futures::future::BoxFuture<'a, cetcd_service::Outcome> {
+        cetcd_service::route(self, context, action, input, Box::new(admit))
+    }
+}
+
 impl cetcd_service::Screen for Fake {
     fn screen(&self, _: &Context, _: &cetcd_api::ActionInfo, _: &impl serde::Serialize) -> Result<(), ApiError> {
         Ok(())
