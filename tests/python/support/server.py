@@ -96,7 +96,7 @@ def _address_block():
 
 
 class Server:
-    """One data directory and the `cetcd serve` on it."""
+    """One data directory and the `cetcd serve` on it. A `with` block calls `end` on exit."""
 
     def __init__(self, settings=None, remote=REMOTE):
         self.remote = remote
@@ -113,6 +113,12 @@ class Server:
         self.agent_environment = None
         self.terminal = None  # what it is started in, where that is more than a test
         self.regions = {REGION}  # where a suite may have left an instance
+
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.end()
 
     @property
     def host(self):
@@ -283,3 +289,14 @@ class Server:
                 self.kill()
             processes.end_all(self.data_dir)
             shutil.rmtree(self.home, ignore_errors=True)
+
+
+def server_fixture(settings=None, *, scope="function", **options):
+    """Returns a fixture that provides a started server with these settings."""
+
+    @pytest.fixture(scope=scope)
+    def started():
+        with Server(settings, **options) as server:
+            yield server.start()
+
+    return started
