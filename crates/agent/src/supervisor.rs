@@ -143,7 +143,9 @@ fn is_due(process: Process) -> bool {
 /// What is meant to run after `call`; `None` where that stays.
 fn after(intent: Option<&MemberSpec>, call: &Call) -> Option<Intent> {
     match call {
-        Call::Ensure(spec) => Some(Some(MemberSpec { start: Start::Existing, ..MemberSpec::clone(spec) })),
+        Call::Ensure(spec) => {
+            Some(Some(MemberSpec { start: Start::Existing, skip_corruption_check: false, ..MemberSpec::clone(spec) }))
+        }
         Call::PutCertificates { certificates, .. } => {
             let MemberCertificates { ca, peer_ca, .. } = intent?.certificates.clone();
             let certificates = MemberCertificates { ca, peer_ca, ..MemberCertificates::clone(certificates) };
@@ -169,6 +171,7 @@ mod tests {
             client: ([10, 0, 0, 1], 2379).into(),
             peer: ([10, 0, 0, 1], 2380).into(),
             start,
+            skip_corruption_check: false,
             advertised: Vec::new(),
             initial_cluster: String::new(),
             token: String::new(),
@@ -182,6 +185,12 @@ mod tests {
         for start in [Start::New, Start::Join, Start::Forced] {
             assert_eq!(after(None, &Call::Ensure(Box::new(spec(start)))), Some(Some(spec(Start::Existing))));
         }
+    }
+
+    #[test]
+    fn restart_after_a_crash_checks_for_corruption() {
+        let planned = MemberSpec { skip_corruption_check: true, ..spec(Start::Existing) };
+        assert_eq!(after(None, &Call::Ensure(Box::new(planned))), Some(Some(spec(Start::Existing))));
     }
 
     #[test]

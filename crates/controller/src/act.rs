@@ -28,7 +28,7 @@ use cetcd_core::{
     membership,
     migration::MigratingMember,
     observed::Observed,
-    quarantine,
+    planned_stop, quarantine,
     reason::Fact,
     task::TaskKind,
 };
@@ -245,7 +245,8 @@ async fn deliver_certificates(world: &World, subject: &Subject<'_>, ordinals: &[
 }
 
 pub(crate) async fn start_members(world: &World, subject: &Subject<'_>, ordinals: &[u32], start: Start) -> Result<()> {
-    let specs: Vec<MemberSpec> = ordinals.iter().map(|o| member_spec(subject, *o, start)).collect::<Result<_>>()?;
+    let specs: Vec<MemberSpec> =
+        ordinals.iter().map(|o| member_spec(world, subject, *o, start)).collect::<Result<_>>()?;
     // All of them to the end: one that fails at once must not cut off those that would have formed the cluster
     // without it.
     let mut failed = None;
@@ -282,7 +283,7 @@ async fn start_member(world: &World, spec: &MemberSpec) -> Result<()> {
     Ok(world.members.ensure(spec).await?)
 }
 
-fn member_spec(subject: &Subject<'_>, ordinal: u32, start: Start) -> Result<MemberSpec> {
+fn member_spec(world: &World, subject: &Subject<'_>, ordinal: u32, start: Start) -> Result<MemberSpec> {
     let (instance, status) = (&subject.instance.value, &subject.status.value);
     let name = instance.id.member_name(ordinal);
     let record = required(status.member(ordinal), &name)?;
@@ -309,6 +310,7 @@ fn member_spec(subject: &Subject<'_>, ordinal: u32, start: Start) -> Result<Memb
         peer: record.peer,
         advertised: advertised_urls(instance, status, record),
         start,
+        skip_corruption_check: start == Start::Existing && planned_stop::is_recent(record, world.clock.now()),
         initial_cluster,
         token: status.cluster_token.clone(),
         certificates: member_certificates(subject, ordinal)?,

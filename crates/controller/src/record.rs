@@ -10,7 +10,7 @@ use cetcd_core::{
     health, hibernation, membership, migration,
     objects::{self, ObjectsStatus},
     plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
-    progress, quarantine,
+    planned_stop, progress, quarantine,
     reason::Reason,
     recovery,
     status::Phase,
@@ -143,6 +143,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         let member = observed.member(record.ordinal);
         let unresponsive = member.is_some_and(|member| is_unresponsive(status, observed, member));
         record.unresponsive_since = record.unresponsive_since.or(Some(now)).filter(|_| unresponsive);
+        record.stopped_healthy_at = planned_stop::noted(&findings.inputs, record, &decision.step);
         let Some(member) = member else { continue };
         record.phase = progress::member_phase(member);
         if member.node.is_some() {

@@ -40,6 +40,7 @@ pub mod owner;
 mod parse;
 pub mod patching;
 pub mod plan;
+pub mod planned_stop;
 pub mod pods;
 pub mod policies;
 pub mod presence;

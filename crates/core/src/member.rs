@@ -24,6 +24,9 @@ pub struct MemberSpec {
     pub advertised: Vec<String>,
     /// Whether it founds the cluster or joins it. etcd ignores it where the data directory holds a member.
     pub start: Start,
+    /// Starts without etcd's initial corruption check. This applies to one start, after a [planned stop](crate::planned_stop).
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub skip_corruption_check: bool,
     /// `initial-cluster`: `name=https://peer` of every member that etcd is to expect.
     pub initial_cluster: String,
     /// `initial-cluster-token`.

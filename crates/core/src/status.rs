@@ -214,6 +214,9 @@ pub struct MemberRecord {
     /// at all while none does.
     #[serde(default, rename = "silent_since")]
     pub unresponsive_since: Option<Timestamp>,
+    /// When cetcd stopped it for a planned restart. Written before the stop, and cleared once it has run again.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub stopped_healthy_at: Option<Timestamp>,
     /// The version before, while it has not served with the one that it was moved to.
     #[serde(default)]
     pub moved_from: Option<EtcdVersion>,
@@ -367,6 +370,7 @@ impl MemberRecord {
             version: None,
             served_at: None,
             unresponsive_since: None,
+            stopped_healthy_at: None,
             moved_from: None,
             adding: false,
             restarted_unresponsive: 0,

@@ -7,7 +7,6 @@ use std::net::SocketAddr;
 
 use cetcd_core::{
     EtcdVersion,
-    instance::RunConfig,
     member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec, Start},
 };
 
@@ -92,13 +91,14 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     for (flag, value) in spec.run.tuning.flags() {
         flags.set(flag, value);
     }
-    for_version(&mut flags, &spec.run, spec.migration.is_some());
+    for_version(&mut flags, spec);
     flags
 }
 
 /// What differs between versions. During a migration, a hosted leader must not write lease checkpoints or raise alarms
 /// that the source's own leader would not.
-fn for_version(flags: &mut Flags, run: &RunConfig, is_migrating: bool) {
+fn for_version(flags: &mut Flags, spec: &MemberSpec) {
+    let (run, is_migrating) = (&spec.run, spec.migration.is_some());
     let version = &run.version;
     // Logs go to stderr, which the runtime writes to a file: by default etcd picks the system's journal
     // wherever its parent is process 1, as in a container.
@@ -120,7 +120,7 @@ fn for_version(flags: &mut Flags, run: &RunConfig, is_migrating: bool) {
     let checkpoints_leases = run.tuning.checkpoints_leases(version) && !is_migrating;
     if version.at_least(3, 6) {
         let mut gates = Vec::from_iter((!is_migrating).then_some("CompactHashCheck=true"));
-        gates.push("InitialCorruptCheck=true");
+        gates.push(if spec.skip_corruption_check { "InitialCorruptCheck=false" } else { "InitialCorruptCheck=true" });
         gates.extend(checkpoints_leases.then_some("LeaseCheckpoint=true"));
         // Checkpoints are always persisted once every member runs 3.6. The gate covers the upgrade from 3.5.
         gates.extend((checkpoints_leases && !version.at_least(3, 7)).then_some("LeaseCheckpointPersist=true"));
@@ -132,7 +132,7 @@ fn for_version(flags: &mut Flags, run: &RunConfig, is_migrating: bool) {
         }
         // Refuses to serve data that differs from the other members'. Before 3.4.4 it asks the peers without
         // their TLS and waits for the time-out of each: it would only delay the start.
-        if *version >= EtcdVersion::new(3, 4, 4) {
+        if *version >= EtcdVersion::new(3, 4, 4) && !spec.skip_corruption_check {
             flags.set("experimental-initial-corrupt-check", true);
         }
         if has_compact_hash_check(version) && !is_migrating {
@@ -166,7 +166,7 @@ mod tests {
 
     use cetcd_core::{
         InstanceId,
-        instance::{AutoCompaction, CompactionMode, Security},
+        instance::{AutoCompaction, CompactionMode, RunConfig, Security},
         member::{MemberCertificates, NOTHING_REVOKED},
         tuning::Tuning,
     };
@@ -190,6 +190,7 @@ mod tests {
             peer: "127.1.0.5:2380".parse().unwrap(),
             advertised: vec!["https://127.1.0.5:2379".to_owned(), "https://127.1.0.1:2379".to_owned()],
             start: Start::Existing,
+            skip_corruption_check: false,
             initial_cluster: "etcd-abcd1234-etcd-2=https://127.1.0.5:2380".to_owned(),
             token: "a-token".to_owned(),
             migration: None,
@@ -322,6 +323,21 @@ mod tests {
             assert!(arguments.contains(&"--election-timeout=2000".to_owned()), "{arguments:?}");
             let counts: Vec<_> = arguments.iter().filter(|a| a.starts_with("--snapshot-count=")).collect();
             assert_eq!(counts, ["--snapshot-count=5000"], "{version}");
+        }
+    }
+
+    #[test]
+    fn planned_restart_drops_only_the_initial_corruption_check() {
+        for version in ["v3.4.23", "v3.5.30", "v3.6.5", "v3.7.0"] {
+            let planned = MemberSpec { skip_corruption_check: true, ..spec(version) };
+            for arguments in [command_arguments, pod_arguments] {
+                let usual = arguments(&spec(version), &paths()).join(" ");
+                let expected = usual
+                    .replace(" --experimental-initial-corrupt-check=true", "")
+                    .replace("InitialCorruptCheck=true", "InitialCorruptCheck=false");
+                assert_ne!(expected, usual);
+                assert_eq!(arguments(&planned, &paths()).join(" "), expected);
+            }
         }
     }
 

@@ -97,6 +97,7 @@ fn start_source(sim: &Sim, id: &InstanceId, size: u8, ca: &KeyPair) -> Result<()
             peer: address(number, 2380),
             advertised: Vec::new(),
             start: Start::New,
+            skip_corruption_check: false,
             initial_cluster: peers.join(","),
             token: "source".to_owned(),
             certificates: MemberCertificates { peer_ca: ca.cert.clone(), peer: peer.clone(), ..Default::default() },

@@ -74,8 +74,9 @@ action! {
 }
 
 action! {
-    /// Defragments the members one at a time, with the leader last. A member that has clients is restarted first, which
-    /// moves them to the other members. The task fails if a member's disk has no room for a copy of the live data.
+    /// Defragments the members one at a time, with the leader last. Unless its database is small, a member that has
+    /// clients is restarted first, which moves them to the other members.
+    /// The task fails if a member's disk has no room for a copy of the live data.
     changes DefragmentEtcdMembers in "etcd" {
         access: Write on Instance("InstanceId"),
         extension: true,

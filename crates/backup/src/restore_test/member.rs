@@ -79,6 +79,7 @@ impl TestMember {
             client,
             peer,
             start: Start::Existing,
+            skip_corruption_check: false,
             advertised: Vec::new(),
             initial_cluster: format!("{name}=https://{peer}"),
             token: "drill".to_owned(),

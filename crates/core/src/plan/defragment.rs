@@ -5,16 +5,27 @@ use super::{Action, Decision, Fact, Inputs, MemberRecord, Observed, ObservedMemb
 /// Free space that is required in addition to the copy, for the writes that continue meanwhile.
 const RESERVE_BYTES: u64 = 16 * 1024 * 1024;
 
+/// Up to this much live data, a defragmentation delays clients about as long as a restart would.
+const SHORT_LIVE_BYTES: u64 = 32 * 1024 * 1024;
+/// The limit for the whole file, which etcd unmaps and deletes while clients wait.
+const SHORT_FILE_BYTES: u64 = 1024 * 1024 * 1024;
+
 /// The next step towards defragmenting a member that the endpoint no longer sends new connections to.
 pub(super) fn step(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember, because: Fact) -> Plan {
     let ordinal = record.ordinal;
     if has_leftovers(member) {
         return removal(ordinal);
     }
-    if inputs.observed.endpoint.draining.contains(&record.client) && can_restart(inputs, record) {
+    if inputs.observed.endpoint.draining.contains(&record.client) && !is_short(member) && can_restart(inputs, record) {
         return Action::MoveClients { ordinal }.because(Fact::ClientsWouldStall { ordinal });
     }
     Action::Defragment { ordinal }.because(because)
+}
+
+fn is_short(member: &ObservedMember) -> bool {
+    member.serving().is_some_and(|serving| {
+        serving.database_bytes_in_use <= SHORT_LIVE_BYTES && serving.database_bytes <= SHORT_FILE_BYTES
+    })
 }
 
 /// Whether the member can be restarted, which is the only way to make etcd send its clients elsewhere. Space is also freed in

@@ -24,6 +24,7 @@ mod liveness;
 mod migration;
 mod nodes;
 mod objects;
+mod planned_stop;
 mod put_back;
 mod recovery;
 mod release;

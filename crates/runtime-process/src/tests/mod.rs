@@ -248,6 +248,7 @@ fn spec() -> MemberSpec {
         client: ([127, 0, 0, 1], 1).into(),
         peer: ([127, 0, 0, 1], 2).into(),
         start: Start::New,
+        skip_corruption_check: false,
         advertised: Vec::new(),
         initial_cluster: String::new(),
         token: String::new(),

@@ -84,6 +84,17 @@ fn connected_clients_are_moved_first() {
 }
 
 #[test]
+fn short_defragmentation_restarts_no_member() {
+    for mut world in [requested(3), routine(3)] {
+        world.2.endpoint.draining = vec![client(0)];
+        serving(&mut world).for_each(|serving| serving.database_bytes_in_use = LIVE / 2);
+        assert_eq!(step(&mut world), FIRST);
+        serving(&mut world).for_each(|serving| serving.database_bytes = 100 * LIVE);
+        assert_eq!(step(&mut world), Step::Act(Action::MoveClients { ordinal: 0 }), "the file is large");
+    }
+}
+
+#[test]
 fn only_member_keeps_its_clients() {
     for mut world in every_cause(1) {
         assert_eq!(step(&mut world), FIRST);

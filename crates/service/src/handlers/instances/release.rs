@@ -147,6 +147,7 @@ impl Service {
                 peer: record.peer,
                 advertised: advertised_urls(instance, &status.value, record),
                 start: Start::Existing,
+                skip_corruption_check: false,
                 initial_cluster: status.value.initial_cluster(id, |_| true),
                 token: status.value.cluster_token.clone(),
                 certificates,
