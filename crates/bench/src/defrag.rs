@@ -1,4 +1,5 @@
-//! How long connected clients stall while three members are defragmented, against `etcdctl defrag --cluster`.
+//! How long connected clients stall while three members are defragmented, against `etcdctl defrag --cluster`, and during
+//! a rolling restart.
 
 use std::{
     error::Error,
@@ -7,6 +8,7 @@ use std::{
 };
 
 use anyhow::{Result, bail};
+use jiff::Timestamp;
 use serde_json::json;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
@@ -33,12 +35,33 @@ const PAUSE: Duration = Duration::from_millis(20);
 struct Round {
     /// The longest time that a client went without an acknowledged put, apart from its own pause.
     longest_stall: Duration,
-    failed_puts: u64,
+    failed_puts: Vec<FailedPut>,
     /// Puts that a stopping member declined with GOAWAY, and that were sent again.
     resent_puts: u64,
 }
 
-/// Fills a cluster, then defragments it in both ways in turn.
+struct FailedPut {
+    /// The wall-clock time, for comparison with the logs of the service and the members.
+    sent_at: Timestamp,
+    took: Duration,
+    key: String,
+    error: String,
+}
+
+impl Round {
+    /// Prints the result and every failed put, oldest first.
+    fn print(mut self, bench: &Bench, name: &str) -> Self {
+        let (stall, failed) = (self.longest_stall, self.failed_puts.len());
+        bench.say(&format!("{name}: longest stall {stall:.2?}, {failed} failed puts"));
+        self.failed_puts.sort_by_key(|put| put.sent_at);
+        for FailedPut { sent_at, took, key, error } in &self.failed_puts {
+            bench.say(&format!("  {sent_at:.3} put {key} failed after {took:.2?}: {error}"));
+        }
+        self
+    }
+}
+
+/// Fills a cluster. Each round then defragments it in both ways and restarts it.
 pub async fn measure(bench: &mut Bench) -> Result<Section> {
     let home = bench.home("defrag")?;
     let server = Server::start(&bench.cetcd, &home).await?;
@@ -53,17 +76,21 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     let files = Files::write(&home.join("by-hand"), &instance.credentials)?;
     let members = instance.addresses(&server)?;
 
-    let (mut ours, mut by_hand) = (Vec::new(), Vec::new());
+    let (mut ours, mut by_hand, mut restarts) = (Vec::new(), Vec::new(), Vec::new());
     for round in 1..=rounds {
-        ours.push(while_writing(&instance, defragment(&server, &instance.id)).await?);
-        by_hand.push(while_writing(&instance, tools.defragment(&members, &files)).await?);
-        bench.say(&format!("defrag, round {round} of {rounds}"));
+        let name = |what: &str| format!("{what}, round {round} of {rounds}");
+        let seen = while_writing(&instance, operate(&server, &instance.id, "DefragmentEtcdMembers")).await?;
+        ours.push(seen.print(bench, &name("cetcd defrag")));
+        let seen = while_writing(&instance, tools.defragment(&members, &files)).await?;
+        by_hand.push(seen.print(bench, &name("etcdctl defrag")));
+        let seen = while_writing(&instance, operate(&server, &instance.id, "RestartEtcdMembers")).await?;
+        restarts.push(seen.print(bench, &name("cetcd restart")));
     }
     instance.delete(&server).await?;
     server.stop().await?;
 
     let stalls = |rounds: &[Round]| rounds.iter().map(|round| round.longest_stall.as_secs_f64()).collect::<Vec<_>>();
-    let failed = |rounds: &[Round]| rounds.iter().map(|round| round.failed_puts).sum::<u64>();
+    let failed = |rounds: &[Round]| rounds.iter().map(|round| round.failed_puts.len() as u64).sum::<u64>();
     let what =
         format!("longest stall of {CLIENTS} clients while 3 members with {} MB are defragmented", bytes / 1_000_000);
     let mut section = Section::new("defrag");
@@ -77,24 +104,32 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
             .against(format!("etcdctl defrag --cluster {}", failed(&by_hand)))
             .figure_to_hold(number(failed(&ours)), "puts", Target::AtMost(0.0)),
     );
-    let resent: u64 = ours.iter().map(|round| round.resent_puts).sum();
-    section.rows.push(Row::new("puts sent again after a GOAWAY, in all rounds", resent.to_string()));
+    let resent = |rounds: &[Round]| rounds.iter().map(|round| round.resent_puts).sum::<u64>().to_string();
+    section.rows.push(Row::new("puts sent again after a GOAWAY, in all rounds", resent(&ours)));
+    section.rows.push(Row::new(
+        format!("longest stall of the same clients during a rolling restart, median of {rounds}"),
+        spread_seconds(&stalls(&restarts)),
+    ));
+    let row = Row::new("failed puts in all rolling restarts", failed(&restarts).to_string());
+    section.rows.push(row.figure_to_hold(number(failed(&restarts)), "puts", Target::AtMost(0.0)));
+    section.rows.push(Row::new("puts sent again after a GOAWAY, in all rolling restarts", resent(&restarts)));
+    section.sample("restart_stall_seconds", &stalls(&restarts));
     section.sample("defrag_stall_seconds", &stalls(&ours));
     section.sample("by_hand_defrag_stall_seconds", &stalls(&by_hand));
     Ok(section)
 }
 
-/// Requests a defragmentation and waits for its task.
-async fn defragment(server: &Server, id: &str) -> Result<()> {
-    server.api.call("DefragmentEtcdMembers", &json!({ "InstanceId": id })).await?;
+/// Calls `action` for all members and waits for its task.
+async fn operate(server: &Server, id: &str, action: &str) -> Result<()> {
+    server.api.call(action, &json!({ "InstanceId": id })).await?;
     let filter = json!({ "Filters": [{ "Name": "resourceId", "Values": [id] }] });
-    until_every(Duration::from_millis(250), "the defragmentation", async || {
+    until_every(Duration::from_millis(250), action, async || {
         let answer = server.api.call("DescribeEtcdTasks", &filter).await?;
         let newest = &answer["Tasks"][0];
         match newest["LifeState"].as_str() {
             Some("done") => Ok(Some(())),
             Some("process") => Ok(None),
-            _ => bail!("the defragmentation failed: {newest}"),
+            _ => bail!("{action} failed: {newest}"),
         }
     })
     .await
@@ -115,7 +150,7 @@ async fn while_writing<T>(instance: &Instance, work: impl Future<Output = Result
     while let Some(round) = writers.join_next().await {
         let round = round?;
         all.longest_stall = all.longest_stall.max(round.longest_stall);
-        all.failed_puts += round.failed_puts;
+        all.failed_puts.extend(round.failed_puts);
         all.resent_puts += round.resent_puts;
     }
     Ok(all)
@@ -124,6 +159,7 @@ async fn while_writing<T>(instance: &Instance, work: impl Future<Output = Result
 async fn write(mut client: etcd_client::Client, key: String, stop: CancellationToken) -> Round {
     let (mut round, mut waiting_since) = (Round::default(), Instant::now());
     while !stop.is_cancelled() {
+        let (sent_at, began) = (Timestamp::now(), Instant::now());
         let mut result = client.put(key.as_str(), [b'v'; 256], None).await;
         if result.as_ref().is_err_and(was_not_processed) {
             round.resent_puts += 1;
@@ -131,7 +167,14 @@ async fn write(mut client: etcd_client::Client, key: String, stop: CancellationT
         }
         let is_acknowledged = result.is_ok();
         round.longest_stall = round.longest_stall.max(waiting_since.elapsed());
-        round.failed_puts += u64::from(!is_acknowledged);
+        if let Err(error) = result {
+            round.failed_puts.push(FailedPut {
+                sent_at,
+                took: began.elapsed(),
+                key: key.clone(),
+                error: error.to_string(),
+            });
+        }
         tokio::time::sleep(PAUSE).await;
         if is_acknowledged {
             waiting_since = Instant::now();
