@@ -79,7 +79,7 @@ def test_an_instance_is_opened_to_some_networks_under_the_public_name_and_closed
         return [process.pid for process in member_processes(server, instance).values()]
 
     private = advertised()
-    assert len(private) == 2 and etcd["Endpoint"] in private
+    assert private == [f"https://{urlsplit(etcd['Endpoint']).hostname}:23700"]
     assert internet(api, instance)["Enabled"] is False
     enable(api, instance, "127.0.0.1/32", "2001:db8::/32")
     # The control plane dies in the middle of it.

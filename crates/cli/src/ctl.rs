@@ -1,5 +1,7 @@
 //! `cetcd ctl`: the right etcdctl, with the right credentials.
 
+mod cluster;
+
 use std::{
     ffi::OsString,
     process::{Command, ExitCode},
@@ -58,6 +60,7 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
         )
     })?;
     let endpoint = Addresses::of(client, &instance)?.for_connecting(ctl.address)?;
+    let (endpoint, arguments) = cluster::expand(client, &instance, endpoint, &ctl.arguments);
     let dir = tempfile::Builder::new()
         .prefix("cetcd-ctl-")
         .tempdir()
@@ -70,7 +73,7 @@ pub fn run(global: &Global, ctl: &Ctl) -> Result<ExitCode> {
     }
     let status = command
         .args(files.etcdctl_flags())
-        .args(&ctl.arguments)
+        .args(arguments)
         .status()
         .with_context(|| format!("cannot run {}", etcdctl.display()))?;
     // 128 + n is how a shell tells that signal n ended a program; without a code there was a signal.

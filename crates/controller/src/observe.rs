@@ -199,6 +199,7 @@ fn observed_endpoint(view: Option<EndpointView>, status: &Status) -> ObservedEnd
         backends: view.backends,
         draining: view.draining,
         public: view.public,
+        member_ports: view.member_ports,
         revocations: view.revocations,
     })
 }

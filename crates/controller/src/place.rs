@@ -5,6 +5,8 @@ use std::{collections::BTreeSet, net::SocketAddr};
 use cetcd_core::{
     Instance, Status,
     instance::Internet,
+    internet::PublicAddress,
+    member_ports::MemberPorts,
     migration::{Exposed, Migration},
     slots::{free_ordinals, slots},
     status::MemberRecord,
@@ -57,6 +59,9 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
         }
     }
     next.members.sort_by_key(|member| member.ordinal);
+    if instance.spec.hosting.is_process() {
+        next.member_ports = MemberPorts::of(&next);
+    }
     if next.cluster_token.is_empty() {
         next.cluster_token = format!("{}-{}", instance.id, world.entropy.lowercase_alphanumeric(12));
     }
@@ -77,12 +82,11 @@ pub(crate) async fn place(world: &World, instance: &Instance, status: &Status, r
 pub(crate) async fn reserve_public(world: &World, instance: &Instance, status: &Status, revision: u64) -> Result<()> {
     let Some(wanted) = &instance.spec.cluster.internet else { return Ok(()) };
     let found = world.endpoints.place_public(wanted, &taken_addresses(world).await?).await?;
-    let key = records::address_key(&found.listen);
+    let mut txn = Txn::new().when(Compare::mod_revision(records::status_key(&instance.id), revision));
+    for key in keys_of(found.addresses()) {
+        txn = txn.when(Compare::absent(key.clone())).put(key, instance.id.as_str().as_bytes().to_vec());
+    }
     let next = Status { public: Some(found), ..status.clone() };
-    let txn = Txn::new()
-        .when(Compare::mod_revision(records::status_key(&instance.id), revision))
-        .when(Compare::absent(key.clone()))
-        .put(key, instance.id.as_str().as_bytes().to_vec());
     let outcome = world.store.txn(txn.then(records::put_status(&instance.id, &next))).await?;
     if outcome.succeeded { Ok(()) } else { Err(Error::Conflict { what: "a public address".to_owned() }) }
 }
@@ -93,8 +97,8 @@ pub(crate) async fn free_public(world: &World, instance: &Instance, status: &Sta
     let Some(gone) = next.public.take() else { return Ok(()) };
     let txn = Txn::new()
         .when(Compare::mod_revision(records::status_key(&instance.id), revision))
-        .then(records::put_status(&instance.id, &next))
-        .delete(records::address_key(&gone.listen));
+        .then(records::put_status(&instance.id, &next));
+    let txn = keys_of(gone.addresses()).into_iter().fold(txn, Txn::delete);
     let outcome = world.store.txn(txn).await?;
     if outcome.succeeded { Ok(()) } else { Err(Error::Conflict { what: "the status".to_owned() }) }
 }
@@ -113,7 +117,7 @@ pub(crate) fn reserved_keys(status: &Status) -> Vec<String> {
             .iter()
             .flat_map(MemberRecord::addresses)
             .chain(status.endpoint)
-            .chain(status.public.as_ref().map(|p| p.listen)),
+            .chain(status.public.iter().flat_map(PublicAddress::addresses)),
     )
 }
 

@@ -7,7 +7,9 @@ use cetcd_core::{
     certificates::Handover,
     condition::{self, ConditionKind},
     event::{self, Event},
-    health, hibernation, membership, migration,
+    health, hibernation,
+    member_ports::MemberPorts,
+    membership, migration,
     objects::{self, ObjectsStatus},
     plan::{Decision, Inputs, Step, auth_is_as_wanted, has_leftovers, is_unresponsive, member_revocations, restore},
     planned_stop, progress, quarantine,
@@ -166,6 +168,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
         let seen = observed.endpoint.public.as_ref();
         public.opened |= seen.is_some_and(|seen| seen.serving && seen.route.listen == public.listen);
     }
+    next.member_ports = MemberPorts::noted(status, observed);
     next.revocations = observed.endpoint.revocations.unwrap_or(status.revocations);
     next.member_revocations = member_revocations(status, observed);
     if instance.spec.cluster.auth.is_managed() && auth_is_as_wanted(instance, status, observed) {

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     Instance, Status,
     instance::{Auth, Security},
+    member_ports,
     status::MemberRecord,
 };
 
@@ -30,37 +31,74 @@ pub struct PublicAddress {
     /// that an earlier release opened, because clients beside the members may be unable to connect to those.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub advertised_alone: bool,
+    /// How many ports after `listen` are reserved to lead to one member each.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub member_ports: Option<u8>,
 }
 
 impl PublicAddress {
     /// An address that is not open yet.
     pub fn new(listen: SocketAddr, name: Option<String>) -> Self {
-        Self { listen, name, opened: false, detected: false, advertised_alone: false }
+        Self { listen, name, opened: false, detected: false, advertised_alone: false, member_ports: None }
     }
 
     /// What clients connect to: the name where there is one, else the address, and the port.
     pub fn host_and_port(&self) -> String {
-        let Self { listen, name, .. } = self;
-        name.as_ref().map_or_else(|| listen.to_string(), |name| format!("{name}:{}", listen.port()))
+        self.host_with(self.listen.port())
+    }
+
+    fn host_with(&self, port: u16) -> String {
+        let address = SocketAddr::new(self.listen.ip(), port);
+        self.name.as_ref().map_or_else(|| address.to_string(), |name| format!("{name}:{port}"))
+    }
+
+    /// The port that leads to `ordinal`, if one is reserved.
+    pub fn member_port(&self, ordinal: u32) -> Option<u16> {
+        let ordinal = u8::try_from(ordinal).ok().filter(|ordinal| *ordinal < self.member_ports.unwrap_or(0))?;
+        self.listen.port().checked_add(u16::from(ordinal) + 1)
+    }
+
+    /// The shared address, followed by those of the members.
+    pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> {
+        let ports = (0..).map_while(|ordinal| self.member_port(ordinal));
+        std::iter::once(self.listen).chain(ports.map(|port| SocketAddr::new(self.listen.ip(), port)))
     }
 }
 
-/// The client URLs that a member should advertise.
+/// The client URLs that a member should advertise: its member port if it has one, and otherwise the [`shared_urls`].
 ///
 /// A client that syncs the member list replaces its endpoints with these URLs, and some sync only once. So one of them has to
 /// outlive the member. `etcdctl --cluster` connects to every URL, so remote clients must not be given loopback addresses.
 pub fn advertised_urls(instance: &Instance, status: &Status, member: &MemberRecord) -> Vec<String> {
-    // A new instance has no clients to misdirect, and its members need no restart once the address is open.
-    let is_usable = |public: &&PublicAddress| public.opened || status.observed_generation == 0;
-    let public = instance.spec.cluster.internet.as_ref().and(status.public.as_ref()).filter(is_usable);
+    let own = match usable_public(instance, status) {
+        Some(public) => public.member_port(member.ordinal).map(|port| public.host_with(port)),
+        None => member_ports::private_address(status, member.ordinal).map(|address| address.to_string()),
+    };
+    own.filter(|_| instance.spec.hosting.is_process() && !status.member_ports.blocked)
+        .map_or_else(|| shared_urls(instance, status, member), |address| vec![url(member, &address)])
+}
+
+/// The client URLs of a member without a member port. They include an address that all members share.
+pub fn shared_urls(instance: &Instance, status: &Status, member: &MemberRecord) -> Vec<String> {
+    let public = usable_public(instance, status);
     let mut addresses = Vec::new();
     if !public.is_some_and(|public| public.advertised_alone) {
         addresses.push(member.client.to_string());
         addresses.extend(status.endpoint.map(|endpoint| endpoint.to_string()));
     }
     addresses.extend(public.map(PublicAddress::host_and_port));
+    addresses.iter().map(|address| url(member, address)).collect()
+}
+
+fn usable_public<'a>(instance: &Instance, status: &'a Status) -> Option<&'a PublicAddress> {
+    // A new instance has no clients to misdirect, and its members need no restart once the address is open.
+    let is_usable = |public: &&PublicAddress| public.opened || status.observed_generation == 0;
+    instance.spec.cluster.internet.as_ref().and(status.public.as_ref()).filter(is_usable)
+}
+
+fn url(member: &MemberRecord, address: &str) -> String {
     let scheme = if member.run.security.https { "https" } else { "http" };
-    addresses.iter().map(|address| format!("{scheme}://{address}")).collect()
+    format!("{scheme}://{address}")
 }
 
 /// What the endpoint is to do beside its first address.

@@ -29,6 +29,7 @@ pub mod job;
 pub mod lease;
 pub mod liveness;
 pub mod member;
+pub mod member_ports;
 pub mod membership;
 pub mod migration;
 pub mod network;

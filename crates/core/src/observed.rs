@@ -11,6 +11,7 @@ use crate::{
     internet::PublicRoute,
     job::Job,
     liveness::Liveness,
+    member_ports::ObservedPorts,
     membership::Identity,
     migration::ObservedSource,
     objects::ObservedObjects,
@@ -327,6 +328,8 @@ pub struct ObservedEndpoint {
     pub draining: Vec<SocketAddr>,
     /// What it does, or was told to do, at a public address.
     pub public: Option<ObservedPublic>,
+    /// Its ports that lead to one member each.
+    pub member_ports: ObservedPorts,
     /// The last of [`Issued::revocations`] that it ended all former connections for; absent where it does not tell.
     pub revocations: Option<u64>,
 }

@@ -25,6 +25,7 @@ use crate::{
     hibernation::Hibernation,
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
+    member_ports::MemberPorts,
     membership::{Identity, Stranger},
     migration::{Exposed, MigrationStatus},
     objects::ObjectsStatus,
@@ -57,6 +58,9 @@ pub struct Status {
     /// Where else clients connect, while the instance is, or was a moment ago, open to the public.
     #[serde(default)]
     pub public: Option<PublicAddress>,
+    /// The endpoint's ports that lead to one member each.
+    #[serde(default, skip_serializing_if = "MemberPorts::is_empty")]
+    pub member_ports: MemberPorts,
     /// On Kubernetes: the cluster's DNS domain for the server certificates, unless it is the default one.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_domain: Option<String>,

@@ -43,6 +43,13 @@ pub struct Connection {
 pub struct Farewell(Vec<(Weak<AtomicU64>, u64)>);
 
 impl Farewell {
+    /// Adds the connections of `other`.
+    #[must_use]
+    pub fn and(mut self, other: Self) -> Self {
+        self.0.extend(other.0);
+        self
+    }
+
     /// Whether the member has said something more on each of them, or ended it. Nothing is under way there: it is a goodbye.
     pub fn is_said(&self) -> bool {
         self.0.iter().all(|(answered, before)| {
@@ -178,6 +185,11 @@ impl Backends {
             let mut former = Former { backend: std::mem::replace(only, Backend::new(address)), timer: None };
             former.close_after(MOMENT);
         }
+    }
+
+    /// The member at `address`, if it takes new connections.
+    pub fn get(&self, address: SocketAddr) -> Option<Arc<Backend>> {
+        self.lock().current.iter().find(|backend| backend.address == address).cloned()
     }
 
     /// The members' addresses.

@@ -14,6 +14,9 @@ use serde::{Deserialize, Serialize};
 /// A larger route file is not read: the largest real one is a few hundred bytes.
 const LARGEST_ROUTE: u64 = 64 * 1024;
 
+/// Route files named `{instance}@{ordinal}.json` are for a process that predates [`Route::members`]. Later ones skip them.
+pub const ORDINAL_SEPARATOR: char = '@';
+
 /// One instance's route as it should be: `routes/{instance}.json`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Route {
@@ -34,12 +37,26 @@ pub struct Route {
     /// How often certificates of clients were revoked. Connections from before the last time are ended.
     #[serde(default)]
     pub revocations: u64,
+    /// The ports that lead to one member each, by ordinal.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<Member>,
+}
+
+/// The ports of one ordinal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Member {
+    /// The port on the route's own IP address.
+    pub private: Option<u16>,
+    /// The port on the public IP address, if the route has one.
+    pub public: Option<u16>,
+    /// The member, whether or not it is healthy. Without one, the ports lead to the route's backends.
+    pub backend: Option<SocketAddr>,
 }
 
 impl Route {
     /// From `listen` to `backends`, and nothing else.
     pub fn new(listen: SocketAddr, backends: Vec<SocketAddr>) -> Self {
-        Self { listen, backends, parting: Vec::new(), public: None, pause: None, revocations: 0 }
+        Self { listen, backends, parting: Vec::new(), public: None, pause: None, revocations: 0, members: Vec::new() }
     }
 }
 
@@ -93,6 +110,9 @@ pub struct Status {
     /// disturbs no member. Those of earlier releases did not.
     #[serde(default)]
     pub answers: bool,
+    /// Whether it reads [`Route::members`].
+    #[serde(default)]
+    pub member_ports: bool,
     /// By instance.
     pub routes: BTreeMap<String, RouteStatus>,
 }
@@ -112,6 +132,12 @@ pub struct RouteStatus {
     /// What is done about the public address; absent where there is none, and none is open.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub public: Option<PublicStatus>,
+    /// The member ports that it serves, or tries to.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub members: Vec<Member>,
+    /// Whether one of them could not be opened.
+    #[serde(default)]
+    pub member_port_blocked: bool,
     /// The number of the last pause under which everything was quiesced: each request that had been passed on was
     /// answered, as far as bytes tell, and the connections to members that are no backends any more were ended.
     #[serde(default, skip_serializing_if = "Option::is_none", rename = "rested")]
@@ -187,7 +213,7 @@ pub fn read_routes(dir: &Path) -> io::Result<BTreeMap<String, io::Result<Route>>
         let name = entry?.file_name();
         // Anything else is a file on its way (`.name.tmp`), or none of ours.
         let Some(instance) = name.to_str().and_then(|name| name.strip_suffix(".json")) else { continue };
-        if instance.is_empty() || instance.starts_with('.') {
+        if instance.is_empty() || instance.starts_with('.') || instance.contains(ORDINAL_SEPARATOR) {
             continue;
         }
         match read_route(dir, instance) {

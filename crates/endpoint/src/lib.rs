@@ -19,6 +19,7 @@ mod pause;
 pub mod places;
 mod relay;
 mod route;
+pub mod select;
 mod server;
 mod sockets;
 mod watch;

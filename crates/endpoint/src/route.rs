@@ -11,6 +11,7 @@ use std::{
 };
 
 use tokio::{
+    io::{AsyncReadExt, AsyncWriteExt},
     net::{TcpListener, TcpStream},
     sync::{Notify, watch},
     task::JoinHandle,
@@ -22,14 +23,14 @@ use tracing::{debug, warn};
 use crate::{
     Options,
     admission::Admission,
-    backends::{Backends, Farewell},
+    backends::{Backend, Backends, Farewell},
     descriptors::Shortage,
     files::{PublicStatus, Route, RouteStatus},
     gate::Gate,
     pause::{Pausable, Paused},
     places::{Place, Places, Usage},
     relay::relay,
-    sockets,
+    select, sockets,
 };
 
 /// The pause between two tries where no backend accepts.
@@ -42,6 +43,9 @@ pub struct RouteServer {
     error: Option<String>,
     public: Option<Listener>,
     public_error: Option<String>,
+    /// The private and the public listener of each ordinal.
+    members: Vec<[Option<Listener>; 2]>,
+    member_port_blocked: bool,
     pause: Option<Paused>,
     shared: Arc<Shared>,
 }
@@ -71,10 +75,24 @@ enum Way {
     Public,
 }
 
+/// The members that a connection may go to.
+#[derive(Debug, Clone, Copy)]
+enum Target {
+    Any,
+    /// The member with this ordinal, or any member if there is none.
+    Port(usize),
+    /// Only the member with this ordinal.
+    Selected(usize),
+}
+
 struct Shared {
     instance: String,
     options: Options,
     backends: Backends,
+    /// Connections to a particular member. They outlast its failed health checks, as a defragmentation requires.
+    pinned: Backends,
+    /// The member of each ordinal.
+    ordinals: watch::Sender<Vec<Option<SocketAddr>>>,
     gate: Gate,
     admission: Admission,
     places: Arc<Places>,
@@ -95,6 +113,25 @@ struct Counters {
     bytes_out: AtomicU64,
 }
 
+impl Shared {
+    fn candidates(&self, target: Target) -> Vec<Arc<Backend>> {
+        let (Target::Port(ordinal) | Target::Selected(ordinal)) = target else { return self.backends.in_order() };
+        let member = self.ordinals.borrow().get(ordinal).copied().flatten();
+        match (member, target) {
+            (Some(member), _) => self.pinned.get(member).into_iter().collect(),
+            (None, Target::Port(_)) => self.backends.in_order(),
+            (None, _) => Vec::new(),
+        }
+    }
+
+    fn draining(&self) -> Vec<SocketAddr> {
+        let mut draining = [self.backends.draining(), self.pinned.draining()].concat();
+        draining.sort_unstable();
+        draining.dedup();
+        draining
+    }
+}
+
 impl Pausable for Shared {
     fn gate(&self) -> &Gate {
         &self.gate
@@ -105,11 +142,12 @@ impl Pausable for Shared {
     }
 
     fn farewell(&self, member: SocketAddr) -> Farewell {
-        self.backends.farewell(member)
+        self.backends.farewell(member).and(self.pinned.farewell(member))
     }
 
     fn parted(&self, member: SocketAddr) {
         self.backends.part(member, self.options.drain);
+        self.pinned.part(member, self.options.drain);
     }
 }
 
@@ -120,6 +158,8 @@ impl RouteServer {
             instance: instance.to_owned(),
             options: options.clone(),
             backends: Backends::default(),
+            pinned: Backends::default(),
+            ordinals: watch::Sender::new(Vec::new()),
             gate: Gate::default(),
             admission: Admission::new(options.max_connections / 2),
             places: Places::new(options.max_connections),
@@ -129,15 +169,31 @@ impl RouteServer {
             connections: TaskTracker::new(),
             counters: Counters::default(),
         });
-        Self { route, listener: None, error: None, public: None, public_error: None, pause: None, shared }
+        Self {
+            route,
+            listener: None,
+            error: None,
+            public: None,
+            public_error: None,
+            members: Vec::new(),
+            member_port_blocked: false,
+            pause: None,
+            shared,
+        }
     }
 
     /// Follows `route`: passes new connections to its backends and listens where it says. A listener that
     /// cannot be opened is tried again by the next call. `news` is notified when a paused route is quiesced.
     pub async fn apply(&mut self, route: Route, news: &Arc<Notify>) {
-        let is_same = self.route.backends == route.backends && self.route.parting == route.parting;
+        let is_same = self.route.backends == route.backends
+            && self.route.parting == route.parting
+            && self.route.members == route.members;
         if !is_same || self.listener.is_none() {
             self.shared.backends.set(&route.backends, &route.parting, self.shared.options.drain);
+            let ordinals: Vec<_> = route.members.iter().map(|member| member.backend).collect();
+            let staying: Vec<_> = ordinals.iter().flatten().copied().filter(|at| !route.parting.contains(at)).collect();
+            self.shared.pinned.set(&staying, &route.parting, self.shared.options.drain);
+            self.shared.ordinals.send_replace(ordinals);
         }
         if self.pause.as_ref().map(Paused::pause) != route.pause {
             // The one before is over before the next begins.
@@ -150,9 +206,29 @@ impl RouteServer {
         self.route = route;
         // Connections that are not let in any more go first.
         self.shared.admission.set(self.route.public.as_ref().map_or(&[], |public| &public.allowed));
-        self.error = listen(&mut self.listener, Some(self.route.listen), Way::Private, &self.shared).await.err();
+        self.error =
+            listen(&mut self.listener, Some(self.route.listen), Way::Private, Target::Any, &self.shared).await.err();
         let public = self.route.public.as_ref().map(|public| public.listen);
-        self.public_error = listen(&mut self.public, public, Way::Public, &self.shared).await.err();
+        self.public_error = listen(&mut self.public, public, Way::Public, Target::Any, &self.shared).await.err();
+        self.listen_for_members().await;
+    }
+
+    async fn listen_for_members(&mut self) {
+        let route = &self.route;
+        self.members.resize_with(self.members.len().max(route.members.len()), Default::default);
+        self.member_port_blocked = false;
+        for (ordinal, [private, public]) in self.members.iter_mut().enumerate() {
+            let member = route.members.get(ordinal);
+            let private_at = member.and_then(|member| Some(SocketAddr::new(route.listen.ip(), member.private?)));
+            let public_at =
+                member.and_then(|member| Some(SocketAddr::new(route.public.as_ref()?.listen.ip(), member.public?)));
+            for (listener, at, way) in [(private, private_at, Way::Private), (public, public_at, Way::Public)] {
+                let opened = listen(listener, at, way, Target::Port(ordinal), &self.shared).await;
+                // If the shared port fails too, advertising that one instead would not help.
+                let error = if way == Way::Private { &self.error } else { &self.public_error };
+                self.member_port_blocked |= opened.is_err() && error.is_none();
+            }
+        }
     }
 
     /// From now on so many connections may be open at a time.
@@ -186,9 +262,11 @@ impl RouteServer {
         RouteStatus {
             listen: self.route.listen,
             backends: self.shared.backends.addresses(),
-            draining: self.shared.backends.draining(),
+            draining: self.shared.draining(),
             serving: self.serving(),
             public: self.public_status(),
+            members: self.route.members.clone(),
+            member_port_blocked: self.member_port_blocked,
             quiesced: self.pause.as_ref().and_then(Paused::quiesced),
             revocations: Some(*self.shared.revocations.borrow()),
             error: self.error.clone(),
@@ -207,7 +285,9 @@ impl RouteServer {
     /// Closes the listeners, and answers once they are closed. The connections may go on for `drain`: the future
     /// that comes back ends with the last of them.
     pub async fn close(mut self, drain: Duration) -> impl Future<Output = ()> + Send {
-        for listener in [self.listener.take(), self.public.take()].into_iter().flatten() {
+        self.members.push([self.listener.take(), self.public.take()]);
+        let listeners: Vec<Listener> = self.members.drain(..).flatten().flatten().collect();
+        for listener in listeners {
             listener.close().await;
         }
         let shared = Arc::clone(&self.shared);
@@ -227,6 +307,7 @@ async fn listen(
     listener: &mut Option<Listener>,
     wanted: Option<SocketAddr>,
     way: Way,
+    target: Target,
     shared: &Arc<Shared>,
 ) -> Result<(), String> {
     let Some(at) = wanted else {
@@ -240,7 +321,7 @@ async fn listen(
     }
     match sockets::listen(at) {
         Ok(socket) => {
-            let task = spawn_accept(socket, way, Arc::clone(shared));
+            let task = spawn_accept(socket, way, target, Arc::clone(shared));
             if let Some(before) = listener.replace(Listener { at, task }) {
                 before.close().await;
             }
@@ -256,8 +337,8 @@ async fn listen(
 
 /// Not async, so that the relay is compiled in this crate, and optimised for speed.
 /// See `docs/design/build-and-tests.md#release`.
-fn spawn_accept(listener: TcpListener, way: Way, shared: Arc<Shared>) -> JoinHandle<()> {
-    tokio::spawn(accept(listener, way, shared))
+fn spawn_accept(listener: TcpListener, way: Way, target: Target, shared: Arc<Shared>) -> JoinHandle<()> {
+    tokio::spawn(accept(listener, way, target, shared))
 }
 
 /// Members advertise the public address, so local clients that sync the member list connect to it too.
@@ -265,7 +346,7 @@ fn is_from_this_host(client: &TcpStream, peer: SocketAddr) -> bool {
     peer.ip().to_canonical().is_loopback() || client.local_addr().is_ok_and(|local| local.ip() == peer.ip())
 }
 
-async fn accept(listener: TcpListener, way: Way, shared: Arc<Shared>) {
+async fn accept(listener: TcpListener, way: Way, target: Target, shared: Arc<Shared>) {
     // On a loopback address every client is local, and only the allowed networks tell them apart.
     let admits_host = way == Way::Public && listener.local_addr().is_ok_and(|at| !at.ip().is_loopback());
     loop {
@@ -286,7 +367,7 @@ async fn accept(listener: TcpListener, way: Way, shared: Arc<Shared>) {
                     shared.counters.refused.fetch_add(1, Ordering::Relaxed);
                     continue;
                 };
-                let task = connection(client, peer, place, Arc::clone(&shared));
+                let task = connection(client, peer, place, target, Arc::clone(&shared));
                 if way == Way::Private {
                     shared.connections.spawn(task);
                 } else if let Some(public_slot) = shared.admission.slot() {
@@ -319,20 +400,33 @@ const FIRST_WORD: Duration = Duration::from_millis(100);
 /// How long a connection may last without being used: without a word, or with a handshake that is not gone on with.
 const UNUSED: Duration = Duration::from_secs(30);
 
-async fn connection(mut client: TcpStream, peer: SocketAddr, place: Place, shared: Arc<Shared>) {
+async fn connection(mut client: TcpStream, peer: SocketAddr, place: Place, mut target: Target, shared: Arc<Shared>) {
     sockets::tune(&client);
     let mut revocations = shared.revocations.subscribe();
-    let mut first = [0];
+    let mut first = [0; select::LENGTH];
     let first = match tokio::time::timeout(FIRST_WORD, client.peek(&mut first)).await {
         // It ends its side without a word. The check whether this process lives does so, and is answered by the
         // connection's end; a member would only log a handshake that failed.
         Ok(Ok(0) | Err(_)) => return,
-        Ok(Ok(_)) => Some(first[0]),
+        Ok(Ok(length)) => {
+            if let Some(ordinal) = select::parse(&first[..length]) {
+                target = Target::Selected(ordinal);
+                let continues = tokio::select! {
+                    peeked = accept_selection(&mut client, &mut first) => peeked.is_ok_and(|length| length > 0),
+                    () = place.lost(UNUSED) => false,
+                    () = shared.closed.cancelled() => false,
+                };
+                if !continues {
+                    return;
+                }
+            }
+            Some(first[0])
+        }
         Err(_) => None,
     };
     shared.counters.accepted.fetch_add(1, Ordering::Relaxed);
     let since = Instant::now();
-    while !pass_on(&mut client, peer, Usage::new(&place, first), &mut revocations, &shared).await {
+    while !pass_on(&mut client, peer, target, Usage::new(&place, first), &mut revocations, &shared).await {
         if since.elapsed() >= shared.options.timeout {
             shared.counters.failed.fetch_add(1, Ordering::Relaxed);
             warn!(instance = shared.instance, %peer, "no backend accepts connections");
@@ -345,10 +439,18 @@ async fn connection(mut client: TcpStream, peer: SocketAddr, place: Place, share
     }
 }
 
+/// Consumes and confirms a request for one member, then peeks at the client's next bytes.
+async fn accept_selection(client: &mut TcpStream, buffer: &mut [u8; select::LENGTH]) -> io::Result<usize> {
+    client.read_exact(buffer).await?;
+    client.write_all(&[select::ACCEPTED]).await?;
+    client.peek(buffer).await
+}
+
 /// Passes the connection to the first backend that accepts, until it has ended. False where none does.
 async fn pass_on(
     client: &mut TcpStream,
     peer: SocketAddr,
+    target: Target,
     usage: Usage<'_>,
     revocations: &mut watch::Receiver<u64>,
     shared: &Arc<Shared>,
@@ -358,7 +460,7 @@ async fn pass_on(
         () = shared.closed.cancelled() => return true,
         () = shared.gate.opened() => {}
     }
-    for candidate in shared.backends.in_order() {
+    for candidate in shared.candidates(target) {
         let counted = candidate.count();
         let address = candidate.address;
         let connected = tokio::select! {

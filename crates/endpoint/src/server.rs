@@ -149,7 +149,7 @@ impl Server {
     /// Writes the status, where it says anything new.
     async fn report(&mut self) {
         let routes = self.routes.iter().map(|(instance, route)| (instance.clone(), route.status())).collect();
-        let status = Status { pid: std::process::id(), answers: true, routes };
+        let status = Status { pid: std::process::id(), answers: true, member_ports: true, routes };
         if self.written.as_ref() == Some(&status) {
             return;
         }

@@ -10,7 +10,8 @@ use std::{
 use async_trait::async_trait;
 use cetcd_agent::Remote;
 use cetcd_core::{
-    InstanceId, instance::Internet, internet::PublicAddress, network::EndpointKind, observed::ObservedPublic,
+    InstanceId, instance::Internet, internet::PublicAddress, member_ports::ObservedPorts, network::EndpointKind,
+    observed::ObservedPublic,
 };
 use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
 use futures::future::join_all;
@@ -193,6 +194,7 @@ impl Endpoints for Runtime {
             public,
             revocations: views().filter_map(|view| view.revocations).min(),
             denied: 0,
+            member_ports: ObservedPorts::default(),
         }))
     }
 

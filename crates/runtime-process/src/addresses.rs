@@ -46,9 +46,16 @@ pub struct PublicRange {
     pub last: u16,
     /// The name that clients know the address by, where there is one.
     pub name: Option<String>,
+    /// How many further ports each public address gets, to lead to one member each.
+    pub member_ports: u8,
 }
 
 impl PublicRange {
+    /// How many public addresses fit into the range.
+    pub fn capacity(&self) -> usize {
+        (usize::from(self.last - self.first) + 1) / (usize::from(self.member_ports) + 1)
+    }
+
     /// Whether the address is chosen from the host's routes.
     pub fn detects_address(&self) -> bool {
         self.address.is_none() && self.name.is_none()
@@ -63,19 +70,22 @@ impl PublicRange {
         Ok(self.address.unwrap_or(if has_v6 { Ipv6Addr::UNSPECIFIED.into() } else { Ipv4Addr::UNSPECIFIED.into() }))
     }
 
-    /// Returns the first free port on the address for the `allowed` networks.
+    /// Returns the first free port on the address for the `allowed` networks, with its member ports free as well.
     pub fn propose(&self, allowed: &[IpNet], taken: &BTreeSet<SocketAddr>) -> Result<PublicAddress, Error> {
         let address = self.address_for(allowed)?;
         // By port alone: a listener on all addresses conflicts with one on any address.
         let taken: HashSet<u16> = taken.iter().map(SocketAddr::port).collect();
         let mut refused = None;
-        for listen in (self.first..=self.last).map(|port| SocketAddr::from((address, port))) {
-            if taken.contains(&listen.port()) {
+        let member_ports = Some(self.member_ports).filter(|count| *count > 0);
+        for port in self.first..=self.last.saturating_sub(self.member_ports.into()) {
+            let listen = SocketAddr::from((address, port));
+            let found = PublicAddress { member_ports, ..PublicAddress::new(listen, self.name.clone()) };
+            if found.addresses().any(|one| taken.contains(&one.port())) {
                 continue;
             }
-            match TcpListener::bind(listen) {
-                Ok(_) => {
-                    let found = PublicAddress::new(listen, self.name.clone());
+            let bound = found.addresses().try_for_each(|one| TcpListener::bind(one).map(drop));
+            match bound {
+                Ok(()) => {
                     return Ok(PublicAddress { detected: self.detects_address(), advertised_alone: true, ..found });
                 }
                 Err(error) => refused = Some((listen, error)),
@@ -238,7 +248,13 @@ mod tests {
     async fn a_public_port_that_is_recorded_or_in_use_is_passed_over() {
         let in_use = TcpListener::bind("127.0.0.1:0").unwrap();
         let port = in_use.local_addr().unwrap().port();
-        let range = |last| PublicRange { address: Some(Ipv4Addr::LOCALHOST.into()), first: port, last, name: None };
+        let range = |last| PublicRange {
+            address: Some(Ipv4Addr::LOCALHOST.into()),
+            first: port,
+            last,
+            name: None,
+            member_ports: 0,
+        };
         assert!(matches!(range(port).propose(&[], &BTreeSet::new()), Err(Error::Io { .. })));
         let taken = BTreeSet::from([SocketAddr::from((Ipv4Addr::LOCALHOST, port))]);
         assert!(matches!(range(port).propose(&[], &taken), Err(Error::NoPublicAddress { .. })));
@@ -251,7 +267,7 @@ mod tests {
     fn settings_win_over_the_detected_address() {
         let chosen = |address: Option<&str>, name: Option<&str>, allowed: &str| {
             let (address, name) = (address.map(|text| text.parse().unwrap()), name.map(str::to_owned));
-            let range = PublicRange { address, first: 1024, last: 1024, name };
+            let range = PublicRange { address, first: 1024, last: 1024, name, member_ports: 0 };
             range.address_for(&[allowed.parse().unwrap()]).unwrap().to_string()
         };
         assert_eq!(chosen(Some("192.0.2.1"), None, "127.0.0.0/8"), "192.0.2.1");

@@ -11,6 +11,7 @@ use std::{
 use cetcd_core::{
     Backoff, Clock, InstanceId,
     internet::PublicRoute,
+    member_ports::ObservedPorts,
     observed::{ObservedPublic, Process},
 };
 use cetcd_endpoint::files::{self as shared, Limits, Pause, Public, Route, RouteStatus, Status};
@@ -27,6 +28,7 @@ use super::{
     files,
     heartbeat::{self, Heartbeat, Rhythm},
     member::blocking,
+    member_ports,
     supervised::Supervised,
 };
 use cetcd_runtime::{EndpointSpec, EndpointView, Error};
@@ -178,7 +180,8 @@ impl Endpoint {
         let public =
             spec.public.as_ref().map(|public| Public { listen: public.listen, allowed: public.allowed.clone() });
         let (backends, parting) = (spec.backends.clone(), spec.parting.clone());
-        let mut route = Route { parting, public, ..Route::new(spec.listen, backends) };
+        let members = member_ports::for_file(&spec.members);
+        let mut route = Route { parting, public, members, ..Route::new(spec.listen, backends) };
         {
             let _changing = self.changing.lock().await;
             route.revocations = self.route(&spec.instance).await?.map_or(0, |present| present.revocations);
@@ -188,9 +191,9 @@ impl Endpoint {
         let mut last = None;
         let applied = async {
             loop {
-                let status = self.statuses().await.remove(spec.instance.as_str());
+                let (status, ports) = self.reported(&spec.instance, &route).await;
                 let applied = status.as_ref().is_some_and(|status| status.serving && same(status, &route));
-                if applied && self.trouble().is_none() {
+                if applied && ports.is_some() && self.trouble().is_none() {
                     return;
                 }
                 last = status;
@@ -286,7 +289,10 @@ impl Endpoint {
         let _changing = self.changing.lock().await;
         let path = shared::route_path(&self.dir(), instance.as_str());
         let failed = Error::io(format!("remove {}", path.display()));
-        blocking(move || files::remove(&path)).await.map_err(failed)?;
+        let (dir, of) = (self.dir(), instance.clone());
+        blocking(move || member_ports::remove_separate(&dir, &of).and_then(|()| files::remove(&path)))
+            .await
+            .map_err(failed)?;
         if self.routes().await?.is_empty() {
             self.process.stop(self.grace).await?;
             let dir = self.dir();
@@ -307,7 +313,7 @@ impl Endpoint {
     /// One observation of the route of an instance; `None` where there is none.
     pub async fn view(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
         let Some(route) = self.route(instance).await? else { return Ok(None) };
-        let status = self.statuses().await.remove(instance.as_str());
+        let (status, ports) = self.reported(instance, &route).await;
         let said = status.as_ref().and_then(|status| status.public.as_ref());
         let asked = route.public.as_ref().or(said.map(|said| &said.public));
         let public = asked.map(|asked| {
@@ -338,7 +344,16 @@ impl Endpoint {
             trouble,
             public,
             denied,
+            member_ports: ports.unwrap_or(ObservedPorts { routes: Some(Vec::new()), blocked: None }),
         }))
+    }
+
+    /// Returns the running process's report on a route, and on its member ports once it follows them.
+    async fn reported(&self, instance: &InstanceId, route: &Route) -> (Option<RouteStatus>, Option<ObservedPorts>) {
+        let Some(pid) = self.process.pid() else { return (None, None) };
+        let Some(mut status) = self.status(pid).await else { return (None, None) };
+        let ports = member_ports::observe(instance, route, &status);
+        (status.routes.remove(instance.as_str()), ports)
     }
 
     async fn route(&self, instance: &InstanceId) -> Result<Option<Route>, Error> {
@@ -351,7 +366,14 @@ impl Endpoint {
         let (dir, path) = (self.dir(), shared::route_path(&self.dir(), instance.as_str()));
         let text = serde_json::to_vec(route).map_err(|error| Error::io("write a route")(error.into()))?;
         let failed = Error::io(format!("write {}", path.display()));
-        let write = move || files::private_dir(&shared::routes_dir(&dir)).and_then(|()| files::put(&path, &text));
+        let (pid, instance, route) = (self.process.pid(), instance.clone(), route.clone());
+        let write = move || {
+            files::private_dir(&shared::routes_dir(&dir))?;
+            if pid.and_then(|pid| status_of(&dir, pid)).is_some_and(|status| !status.member_ports) {
+                member_ports::write_separate(&dir, &instance, &route)?;
+            }
+            files::put(&path, &text)
+        };
         blocking(write).await.map_err(failed)
     }
 

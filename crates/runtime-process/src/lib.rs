@@ -34,6 +34,7 @@ mod launcher;
 mod liveness;
 mod logs;
 mod member;
+mod member_ports;
 mod members;
 mod quarantine;
 mod record;

@@ -11,6 +11,7 @@ use cetcd_core::{
     InstanceId,
     instance::Internet,
     internet::{PublicAddress, PublicRoute},
+    member_ports::{MemberRoute, ObservedPorts},
     observed::ObservedPublic,
 };
 use serde::{Deserialize, Serialize};
@@ -78,6 +79,9 @@ pub struct EndpointSpec {
     pub parting: Vec<SocketAddr>,
     /// Where else it listens, and which networks it lets in; nowhere where absent.
     pub public: Option<PublicRoute>,
+    /// Its ports that lead to one member each, by ordinal.
+    #[serde(default)]
+    pub members: Vec<MemberRoute>,
 }
 
 /// One observation of an endpoint.
@@ -100,6 +104,9 @@ pub struct EndpointView {
     pub draining: Vec<SocketAddr>,
     /// The public address that it was given, or that is still open.
     pub public: Option<ObservedPublic>,
+    /// Its ports that lead to one member each.
+    #[serde(default = "ObservedPorts::unsupported")]
+    pub member_ports: ObservedPorts,
     /// The last revocation for which it ended all connections from before; absent where its process does not tell.
     pub revocations: Option<u64>,
     /// Connections to it that were closed at once since the endpoint process began.

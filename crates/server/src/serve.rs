@@ -463,7 +463,7 @@ fn service(
         timer: Arc::new(TokioTimer),
         limits: Limits {
             instances_per_region: settings.limits.instances_per_region,
-            public_ports: settings.internet.range()?.map_or(0, |range| usize::from(range.last - range.first) + 1),
+            public_ports: settings.internet.range()?.map_or(0, |range| range.capacity()),
             public_ports_per_account: settings.limits.public_ports_per_account,
         },
         routes: options::host_routes(settings)?,

@@ -34,7 +34,9 @@ def member_processes(server, instance):
 
 
 def client_url(process):
-    urls = (process.flag("advertise-client-urls") or process.flag("listen-client-urls")).split(",")
+    """The member's own URL. A pod listens on all addresses, and advertises its Service first."""
+    listen = process.flag("listen-client-urls")
+    urls = (process.flag("advertise-client-urls") if "//0.0.0.0:" in listen else listen).split(",")
     return next(url for url in urls if url.startswith("https://"))
 
 

@@ -49,8 +49,7 @@ impl Tools {
         run(command, &files.dir).await
     }
 
-    /// Does what `etcdctl defrag --cluster` does on a plain cluster, and returns how many seconds it took. The flag itself
-    /// would defragment twice as often here, because members also advertise the endpoint.
+    /// Does what `etcdctl defrag --cluster` does on a plain cluster, and returns how many seconds it took.
     pub async fn defragment(&self, members: &[SocketAddr], files: &Files) -> Result<f64> {
         let mut command = Command::new(&self.etcdctl);
         command.args(members.iter().map(|member| format!("--endpoints=https://{member}"))).args(files.flags());

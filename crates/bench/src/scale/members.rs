@@ -19,6 +19,7 @@ use cetcd_core::{
     instance::Internet,
     internet::PublicAddress,
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
+    member_ports::ObservedPorts,
     membership::{founded_cluster, founder_id},
     observed::{MemberData, Process},
     presence::Presence,
@@ -335,6 +336,7 @@ impl Endpoints for Members {
             public: None,
             revocations: Some(status.revocations),
             denied: 0,
+            member_ports: ObservedPorts::default(),
         });
         Ok(view)
     }

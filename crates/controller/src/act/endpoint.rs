@@ -2,7 +2,7 @@
 
 use std::{future::Future, net::SocketAddr, time::Duration};
 
-use cetcd_core::{InstanceId, internet::PublicRoute, plan::serving_clients};
+use cetcd_core::{InstanceId, internet::PublicRoute, member_ports, plan::serving_clients};
 use cetcd_runtime::EndpointSpec;
 
 use super::{Subject, required};
@@ -29,7 +29,9 @@ pub(super) async fn serve(
     // A member that serves and is no backend is about to end: only it can say goodbye to its clients.
     let serving = status.cluster_id.map(|cluster_id| serving_clients(status, subject.observed, cluster_id));
     let parting = serving.unwrap_or_default().into_iter().filter(|client| !backends.contains(client)).collect();
-    let spec = EndpointSpec { instance, listen, backends: backends.to_vec(), parting, public: public.cloned() };
+    let members = member_ports::routes(&subject.instance.value, status, subject.observed, backends);
+    let spec =
+        EndpointSpec { instance, listen, backends: backends.to_vec(), parting, public: public.cloned(), members };
     Ok(world.endpoints.ensure(&spec).await?)
 }
 

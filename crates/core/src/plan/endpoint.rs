@@ -6,7 +6,7 @@ use super::{
     Action, Fact, Inputs, ObservedMember, Plan, auth, internet, maintenance, membership, rolling, serves, space,
 };
 use crate::{
-    Status,
+    Status, member_ports,
     observed::{Observed, Process},
     quorum::quorum,
     status::MemberRecord,
@@ -52,7 +52,10 @@ pub(super) fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
     let public = internet::route(inputs);
     let seen = &inputs.observed.endpoint;
     let same = seen.public.as_ref().map(|public| &public.route) == public.as_ref();
-    let there = seen.serving && seen.backends == backends && same;
+    let there = seen.serving
+        && seen.backends == backends
+        && same
+        && member_ports::are_routed(inputs.instance, inputs.status, inputs.observed, &backends);
     let because = match isolated {
         Some(at) => Fact::LeaseEnded { at },
         None if seen.serving => Fact::EndpointOutdated,

@@ -9,6 +9,7 @@ use super::{
 };
 use crate::{
     certificates::OnDisk,
+    member_ports,
     membership::is_doubtful_voter,
     migration::{Census, Goal, Migration, MigrationStep, health::why_source_is_down},
 };
@@ -54,7 +55,9 @@ fn serve(inputs: &Inputs<'_>) -> Option<Plan> {
         backends = silent.map(|(record, _)| record.client).filter(|client| seen.backends.contains(client)).collect();
     }
     let public = internet::route(inputs);
-    let is_current = seen.backends == backends && seen.public.as_ref().map(|public| &public.route) == public.as_ref();
+    let is_current = seen.backends == backends
+        && seen.public.as_ref().map(|public| &public.route) == public.as_ref()
+        && member_ports::are_routed(inputs.instance, inputs.status, inputs.observed, &backends);
     let because = if seen.serving { Fact::EndpointOutdated } else { Fact::EndpointClosed };
     (!seen.serving || !is_current).then(|| Action::ServeEndpoint { backends, public }.because(because))
 }

@@ -2,7 +2,12 @@
 //! each back and serving before the next.
 
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, restart};
-use crate::{EtcdVersion, instance::RunConfig, internet::advertised_urls, operation::OperationKind};
+use crate::{
+    EtcdVersion,
+    instance::RunConfig,
+    internet::{advertised_urls, shared_urls},
+    operation::OperationKind,
+};
 
 /// A member that ended so many times in a row gets what is desired now.
 const ENDS: u32 = 3;
@@ -129,9 +134,12 @@ fn is_pending(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMembe
 }
 
 /// Whether the public address was opened or closed since the member started. A member that an earlier release started reports
-/// no URLs, and waits for the maintenance window.
+/// no URLs, and waits for the maintenance window. Gaining a member port is no reason for a restart.
 fn advertises_other_urls(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
-    member.advertised.as_ref().is_some_and(|urls| *urls != advertised_urls(inputs.instance, inputs.status, record))
+    let Inputs { instance, status, .. } = *inputs;
+    member.advertised.as_ref().is_some_and(|urls| {
+        *urls != advertised_urls(instance, status, record) && *urls != shared_urls(instance, status, record)
+    })
 }
 
 /// Whether the roll moves a member to a later version. On the way back from one that failed nothing is secured anew.

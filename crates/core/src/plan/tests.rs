@@ -21,6 +21,7 @@ mod last;
 mod lease;
 mod leaving;
 mod liveness;
+mod member_ports;
 mod migration;
 mod nodes;
 mod objects;

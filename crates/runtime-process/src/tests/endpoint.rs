@@ -30,7 +30,7 @@ async fn greeting(address: SocketAddr) -> std::io::Result<u8> {
 
 async fn endpoint_spec(fixture: &Fixture, instance: InstanceId, backends: Vec<SocketAddr>) -> EndpointSpec {
     let placement = fixture.endpoints().place("subnet-abcd1234", &BTreeSet::new()).await.unwrap();
-    EndpointSpec { instance, listen: placement.client, backends, parting: vec![], public: None }
+    EndpointSpec { instance, listen: placement.client, backends, parting: vec![], public: None, members: vec![] }
 }
 
 fn served(spec: &EndpointSpec) -> EndpointView {
@@ -46,6 +46,7 @@ fn served(spec: &EndpointSpec) -> EndpointView {
         public: None,
         revocations: Some(0),
         denied: 0,
+        member_ports: cetcd_core::member_ports::ObservedPorts { routes: Some(Vec::new()), blocked: Some(false) },
     }
 }
 
@@ -153,6 +154,7 @@ async fn a_removed_endpoint_listens_no_more_and_the_last_one_takes_the_process_a
         listen: elsewhere.client,
         backends: vec![backend(b'b')],
         parting: vec![],
+        members: vec![],
         public: None,
     };
     fixture.endpoints().ensure(&first).await.unwrap();

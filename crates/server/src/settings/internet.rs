@@ -9,6 +9,9 @@ use serde::Deserialize;
 /// Clear of the ephemeral ports of Linux and of the node ports of Kubernetes.
 const DEFAULT_PORTS: &str = "23790-24789";
 
+/// Enough for nine members and their successors in another subnet.
+const MOST_MEMBER_PORTS: u8 = 18;
+
 /// The public addresses of instances: an address of this host, and a port for each instance.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(default, deny_unknown_fields)]
@@ -21,11 +24,13 @@ pub struct Internet {
     pub ports: Option<String>,
     /// The name that clients know the address by; it is in the certificates then.
     pub name: Option<String>,
+    /// How many further ports each new public address gets, to lead to one member each.
+    pub member_ports: u8,
 }
 
 impl Default for Internet {
     fn default() -> Self {
-        Self { enabled: true, address: None, ports: None, name: None }
+        Self { enabled: true, address: None, ports: None, name: None, member_ports: 0 }
     }
 }
 
@@ -41,6 +46,13 @@ impl Internet {
         if first < 1024 || last < first {
             bail!(wrong());
         }
+        let member_ports = self.member_ports;
+        if member_ports > MOST_MEMBER_PORTS || u16::from(member_ports) > last - first {
+            bail!(
+                "`internet.member_ports` must be at most {MOST_MEMBER_PORTS}, and less than the number of ports in \
+                 `internet.ports` (got {member_ports})"
+            );
+        }
         if let Some(name) = &self.name {
             cetcd_pki::check_dns_name(name).context("`internet.name`")?;
         }
@@ -50,6 +62,12 @@ impl Internet {
                  name that they should use"
             );
         }
-        Ok(self.enabled.then(|| PublicRange { address: self.address, first, last, name: self.name.clone() }))
+        Ok(self.enabled.then(|| PublicRange {
+            address: self.address,
+            first,
+            last,
+            name: self.name.clone(),
+            member_ports,
+        }))
     }
 }

@@ -11,6 +11,7 @@ use cetcd_core::{
     InstanceId,
     instance::Internet,
     internet::{PublicAddress, has_certificates},
+    member_ports::ObservedPorts,
     migration::Goal,
     observed::ObservedPublic,
 };
@@ -134,6 +135,7 @@ impl Endpoints for SimEndpoints {
                 }),
                 revocations: Some(route.revocations),
                 denied: 0,
+                member_ports: ObservedPorts::default(),
             });
             Ok(view)
         };

@@ -175,6 +175,7 @@ fn a_deletion_closes_it_with_the_endpoint() {
 }
 
 const PRIVATE_URLS: [&str; 2] = ["https://127.77.0.0:2379", "https://127.77.1.0:2379"];
+const MEMBER_URL: &str = "https://127.77.1.0:23700";
 const PUBLIC_URL: &str = "https://192.0.2.1:32000";
 
 fn urls_of_first((instance, status, _): &World) -> Vec<String> {
@@ -183,12 +184,27 @@ fn urls_of_first((instance, status, _): &World) -> Vec<String> {
 
 #[test]
 fn members_advertise_the_public_address_only_while_it_is_usable() {
-    assert_eq!(urls_of_first(&well(3)), PRIVATE_URLS);
-    assert_eq!(urls_of_first(&reserved()), PRIVATE_URLS);
+    assert_eq!(urls_of_first(&well(3)), [MEMBER_URL]);
+    assert_eq!(urls_of_first(&reserved()), [MEMBER_URL]);
     assert_eq!(urls_of_first(&open()), [PUBLIC_URL]);
     let mut closing = open();
     closing.0.spec.cluster.internet = None;
-    assert_eq!(urls_of_first(&closing), PRIVATE_URLS);
+    assert_eq!(urls_of_first(&closing), [MEMBER_URL]);
+}
+
+#[test]
+fn ordinal_beyond_the_public_member_ports_advertises_the_shared_one() {
+    let (instance, mut status, _) = open();
+    status.public.as_mut().unwrap().member_ports = Some(2);
+    let urls: Vec<_> = status.members.iter().flat_map(|member| advertised_urls(&instance, &status, member)).collect();
+    assert_eq!(urls, ["https://192.0.2.1:32001", "https://192.0.2.1:32002", PUBLIC_URL]);
+}
+
+#[test]
+fn gaining_a_member_port_restarts_no_member() {
+    let mut world = well(3);
+    world.2.members[0].advertised = Some(PRIVATE_URLS.map(str::to_owned).to_vec());
+    assert_eq!(decided(&world), Step::Converged);
 }
 
 #[test]

@@ -15,7 +15,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId, Status, Task,
-    internet::advertised_urls,
+    internet::shared_urls,
     member::{MemberSpec, Start},
     progress::phase,
     reason::Fact,
@@ -145,7 +145,8 @@ impl Service {
                 run: record.run.clone(),
                 client: record.client,
                 peer: record.peer,
-                advertised: advertised_urls(instance, &status.value, record),
+                // The gateway that replaces the endpoint has no member ports.
+                advertised: shared_urls(instance, &status.value, record),
                 start: Start::Existing,
                 skip_corruption_check: false,
                 initial_cluster: status.value.initial_cluster(id, |_| true),

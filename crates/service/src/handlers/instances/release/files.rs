@@ -98,7 +98,9 @@ impl Files {
             for (path, unit) in systemd::gateways(instance, status, host) {
                 files.add(path, unit);
             }
-            let advice = "`etcd gateway` takes over the address that clients use. They reconnect once.";
+            let advice = "`etcd gateway` takes over the address that clients use. They reconnect once. \
+                          The ports that led to single members close, so first restart clients that read the member \
+                          list only at startup, such as Vault.";
             readme.push(section("Replace the endpoint", advice, &systemd::start_gateways(id)));
         }
         let own_ca = if issued.user_ca(&issued.authority).is_some() {
