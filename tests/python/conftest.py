@@ -17,7 +17,7 @@ pytest.register_assert_rewrite("support")
 from support import durations, skips, thrift  # noqa: E402  (after the line above, which must come first)
 from support.bed import pod_server  # noqa: E402, F401
 from support.light_bed import kube, kube_server  # noqa: E402, F401
-from support.server import Server, version_to_test  # noqa: E402
+from support.server import NO_RATE_LIMIT, Server, server_fixture, version_to_test  # noqa: E402
 
 SEED = int(os.environ.get("CETCD_TEST_SEED") or random.SystemRandom().randrange(2**32))
 os.environ["CETCD_TEST_SEED"] = str(SEED)  # the same in every worker
@@ -96,31 +96,9 @@ def version():
     return version_to_test()
 
 
-def _served(settings=None):
-    server = Server(settings)
-    try:
-        server.start()
-        yield server
-    finally:
-        server.end()
-
-
-@pytest.fixture(scope="module")
-def server():
-    """One server for the file."""
-    yield from _served()
-
-
-@pytest.fixture
-def own_server():
-    """A server for one test, to be killed and started again. Its limit of requests is out of the way."""
-    yield from _served({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-
-
-@pytest.fixture(scope="module")
-def patient_server():
-    """One server for the file, without a limit of requests a second worth the name."""
-    yield from _served({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
+server = server_fixture(scope="module")
+patient_server = server_fixture(NO_RATE_LIMIT, scope="module")
+own_server = server_fixture(NO_RATE_LIMIT)
 
 
 # The closing lines: how long each file took, then the counts alone on a line. With CETCD_TEST_TALLY, a file, they

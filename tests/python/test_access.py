@@ -8,7 +8,7 @@ import pytest
 from support.clients import Tccli
 from support.command import cetcd
 from support.raw import REGION
-from support.server import BINARY, Server
+from support.server import BINARY, server_fixture
 from support.waiting import until
 from tencentcloud.cam.v20190116 import cam_client
 from tencentcloud.cam.v20190116 import models as cam
@@ -66,14 +66,8 @@ def code_of(call):
     return "OK"
 
 
-@pytest.fixture(scope="module")
-def server():
-    """Room for more instances than an account has by default."""
-    server = Server({"CETCD_LIMITS_INSTANCES_PER_REGION": "20"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+# Room for more instances than an account has by default.
+server = server_fixture({"CETCD_LIMITS_INSTANCES_PER_REGION": "20"}, scope="module")
 
 
 @pytest.fixture

@@ -62,13 +62,10 @@ def test_bucket_in_use_stays_allowed_for_its_account_only(own_server, version):
 def two_ports():
     """A server with two public ports, on a loopback address of its own."""
     address = f"127.{random.SystemRandom().randrange(251, 255)}.{random.SystemRandom().randrange(256)}.2"
-    server = Server(
+    with Server(
         {"CETCD_INTERNET_ADDRESS": address, "CETCD_INTERNET_PORTS": "32000-32001", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}
-    )
-    try:
+    ) as server:
         yield server.start()
-    finally:
-        server.end()
 
 
 def test_one_account_cannot_take_all_public_ports(two_ports, version):

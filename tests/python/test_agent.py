@@ -1,18 +1,12 @@
 """Members under an agent, which can be away while they and the service go on."""
 
-import pytest
 from support.clients import Sdk
 from support.etcd import Client
 from support.members import health, made, member_processes
-from support.server import Server
+from support.server import server_fixture
 from support.waiting import until
 
-
-@pytest.fixture
-def remote_server():
-    server = Server(remote=True).start()
-    yield server
-    server.end()
+remote_server = server_fixture(remote=True)
 
 
 def test_a_member_that_dies_while_the_agent_is_away_is_shown_and_is_healed_once_it_is_back(remote_server, version, tmp_path):

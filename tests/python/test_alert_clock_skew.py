@@ -46,12 +46,9 @@ def proxy():
 
 @pytest.fixture(scope="module")
 def server(proxy, version):
-    server = Server({"CETCD_ALERTS_ALERTMANAGER": f"http://127.0.0.1:{proxy.server_port}", "CETCD_ALERTS_AFTER_SECONDS": "0"})
-    try:
+    with Server({"CETCD_ALERTS_ALERTMANAGER": f"http://127.0.0.1:{proxy.server_port}", "CETCD_ALERTS_AFTER_SECONDS": "0"}) as server:
         made(server.start(), version, server.home / "one", 1, name="one")
         yield server
-    finally:
-        server.end()
 
 
 @pytest.mark.parametrize(("seconds", "passes_date"), [(2, False), (3600, True)])

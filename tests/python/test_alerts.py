@@ -23,17 +23,14 @@ def receiver():
 
 
 def served(receiver, after, **settings):
-    server = Server({
+    with Server({
         **settings,
         "CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{receiver.port}/hook",
         "CETCD_ALERTS_BEARER_TOKEN": TOKEN,
         "CETCD_ALERTS_AFTER_SECONDS": str(after),
         "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000",
-    })
-    try:
+    }) as server:
         yield server.start()
-    finally:
-        server.end()
 
 
 @pytest.fixture

@@ -10,7 +10,7 @@ from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import Client, etcdctl
 from support.members import made
-from support.server import Server
+from support.server import server_fixture
 from test_backups import taken
 from test_rights import user
 
@@ -18,13 +18,7 @@ REFUSED, NOT_FOUND = 3, 4  # exit codes
 HOSTILE = "evil\x1b[2J\n\u202e/key"
 
 
-@pytest.fixture(scope="module")
-def server():
-    server = Server({"CETCD_CONSOLE_KEYS": "read", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+server = server_fixture({"CETCD_CONSOLE_KEYS": "read", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"}, scope="module")
 
 
 @pytest.fixture(scope="module")

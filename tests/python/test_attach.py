@@ -33,14 +33,8 @@ def elsewhere():
 
 @contextlib.contextmanager
 def served(**settings):
-    server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "0", "CETCD_MONITOR_INTERVAL_SECONDS": "1", **settings}, remote=False)
-    try:
+    with Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "0", "CETCD_MONITOR_INTERVAL_SECONDS": "1", **settings}, remote=False) as server:
         yield server.start()
-    except BaseException:
-        print(server.log_tail())
-        raise
-    finally:
-        server.end()
 
 
 def restore_tested(api, instance, name):

@@ -2,13 +2,12 @@
 
 import base64
 import json
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from support.command import cetcd, output_of
 from support.raw import REGION, Raw
-from support.server import Server
+from support.server import Server, server_fixture
 from support.waiting import until
 
 ROOT_ACCOUNT = "100000000001"
@@ -18,13 +17,7 @@ CAM: dict[str, Any] = {"version": "2019-01-16", "scope": "cam"}
 STS: dict[str, Any] = {"version": "2018-08-13", "scope": "sts"}
 
 
-@pytest.fixture
-def small_log() -> Iterator[Server]:
-    server = Server({"CETCD_AUDIT_MAX_MIB": "1", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+small_log = server_fixture({"CETCD_AUDIT_MAX_MIB": "1", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
 
 
 def ok(raw: Raw, action: str, parameters: dict[str, Any], **options: Any) -> Any:

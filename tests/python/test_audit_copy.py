@@ -17,7 +17,7 @@ def test_each_record_is_posted_in_its_order_also_where_the_receiver_was_away():
         for name in names:
             cetcd(server, "access", "user", "create", name)
 
-    try:
+    with receiver, server:
         server.start()
         add("one", "two")
         until("the first records", lambda: copied() == ["one", "two"])
@@ -30,6 +30,3 @@ def test_each_record_is_posted_in_its_order_also_where_the_receiver_was_away():
         until("the others", lambda: copied()[-1:] == ["four"], 90)
         assert copied() == ["one", "two", "three", "four"], "each once"
         assert set(receiver.tokens) == {"Bearer hunter2"}
-    finally:
-        server.end()
-        receiver.stop()

@@ -96,10 +96,8 @@ class Service:
 @pytest.fixture
 def service(version, tmp_path):
     service = Service(version, tmp_path)
-    try:
+    with service.server:
         yield service
-    finally:
-        service.server.end()
 
 
 def move_objects(minio, source, target):

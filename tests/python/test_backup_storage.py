@@ -26,12 +26,9 @@ def storage():
 @pytest.fixture
 def bucket_server(storage):
     """A server for one test that keeps backups in the bucket."""
-    server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", **storage.settings()})
-    try:
+    with Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", **storage.settings()}) as server:
         server.start()
         yield server
-    finally:
-        server.end()
 
 
 def whole_or_unlisted(storage, instance):

@@ -34,7 +34,7 @@ def test_a_downloaded_certificate_warns_until_it_is_downloaded_again(version, tm
             "CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{receiver.port}/hook",
         }
     )
-    try:
+    with receiver, server:
         instance, _, _ = made(server.start(), version, tmp_path, size=1)
         api = Sdk(server)
         printed = output_of(server, "credentials", instance, "--write", "first")
@@ -53,17 +53,13 @@ def test_a_downloaded_certificate_warns_until_it_is_downloaded_again(version, tm
         assert line.startswith("etcdctl ")
         until("the warning clears", lambda: not warning(api, instance), 10)
         assert "expires at" in output_of(server, "credentials", "issue", instance, "--write", "app")
-    finally:
-        server.end()
-        receiver.stop()
 
 
 @pytest.mark.timeout(300)
 @pytest.mark.waits(45)
 def test_three_members_recover_after_their_ca_expired(version, tmp_path):
     lifetimes = {"CETCD_CERTIFICATES_LEAF_SECONDS": "45", "CETCD_CERTIFICATES_AUTHORITY_SECONDS": "45"}
-    server = Server(lifetimes)
-    try:
+    with Server(lifetimes) as server:
         instance, etcd, certificates = made(server.start(), version, tmp_path)
         with Client(etcd["Endpoint"], certificates) as client:
             client.put("written", "before")
@@ -84,8 +80,6 @@ def test_three_members_recover_after_their_ca_expired(version, tmp_path):
         with Client(etcd["Endpoint"], credentials_of(api, instance, tmp_path / "fresh")) as client:
             until("the endpoint serves", client.answers, 60)
             assert client.get("written") == "before"
-    finally:
-        server.end()
 
 
 class MaybeHttps(Server):
@@ -124,7 +118,7 @@ def test_the_api_certificate_warns_by_alert_metric_and_doctor(version, tmp_path)
     tls, receiver = certificate_for_a_year(tmp_path, expires), Receiver()
     server = MaybeHttps({"CETCD_ALERTS_AFTER_SECONDS": "0", "CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{receiver.port}/hook"})
     plain = server.settings
-    try:
+    with receiver, server:
         made(server.start(), version, tmp_path, size=1)
         server.stop()
         server.settings = plain | tls
@@ -142,6 +136,3 @@ def test_the_api_certificate_warns_by_alert_metric_and_doctor(version, tmp_path)
             server.settings = plain
             server.start()
         until("the alert is resolved", lambda: "resolved" in receiver.heard("ApiCertificateValid"))
-    finally:
-        server.end()
-        receiver.stop()

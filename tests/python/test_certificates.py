@@ -13,7 +13,7 @@ from support.clients import Sdk
 from support.etcd import Client
 from support.life import credentials_of, refused
 from support.members import client_url, made, member_processes
-from support.server import Server
+from support.server import server_fixture
 from support.waiting import until
 
 
@@ -57,14 +57,8 @@ def serials(server, instance, certificates):
             for name, process in member_processes(server, instance).items()}
 
 
-@pytest.fixture
-def short_lived_server():
-    """Its leaves are valid for 90 seconds: renewed after 57."""
-    server = Server({"CETCD_CERTIFICATES_LEAF_SECONDS": "90", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+# Its leaves are valid for 90 seconds: renewed after 57.
+short_lived_server = server_fixture({"CETCD_CERTIFICATES_LEAF_SECONDS": "90", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
 
 
 @pytest.mark.timeout(400)

@@ -63,14 +63,11 @@ def cut(tmp_path):
 
 
 @pytest.fixture
-def cut_server(cut):
+def cut_server(cut, request):
     """A server whose members can be cut from each other. Its limit of requests is out of the way."""
-    server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_ETCD_VERSIONS_DIR": str(cut.versions)})
-    try:
+    request.addfinalizer(cut.end)
+    with Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_ETCD_VERSIONS_DIR": str(cut.versions)}) as server:
         yield server.start()
-    finally:
-        server.end()
-        cut.end()
 
 
 def versions_on_the_way():

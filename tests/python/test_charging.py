@@ -4,26 +4,19 @@ import csv
 import io
 from datetime import UTC, datetime, timedelta
 
-import pytest
 from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import etcdctl
 from support.life import described
 from support.members import health, made
-from support.server import Server
+from support.server import server_fixture
 from support.store import edit
 from support.waiting import until
 
 PREPAID = {"ChargeType": "PREPAID", "ChargePrepaid": {"Period": 1, "RenewFlag": "NOTIFY_AND_MANUAL_RENEW"}}
 
 
-@pytest.fixture
-def strict_server():
-    server = Server({"CETCD_CHARGING_ON_EXPIRY": "isolate"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+strict_server = server_fixture({"CETCD_CHARGING_ON_EXPIRY": "isolate"})
 
 
 def end_lease(server, instance):

@@ -20,14 +20,11 @@ from support.waiting import until
 @pytest.fixture(scope="module")
 def server():
     port = free_port()
-    started = Server(
+    with Server(
         {"CETCD_INTERNET_ADDRESS": "127.0.0.1", "CETCD_INTERNET_PORTS": f"{port}-{port}", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}
-    )
-    started.public = f"https://127.0.0.1:{port}"
-    try:
+    ) as started:
+        started.public = f"https://127.0.0.1:{port}"
         yield started.start()
-    finally:
-        started.end()
 
 
 @pytest.fixture(scope="module")
@@ -203,13 +200,10 @@ def test_refusal_names_the_flag(server, version, language):
 
 
 def test_server_without_etcd_suggests_versions_import(tmp_path):
-    empty = Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path), "CETCD_ETCD_SEARCH_PATH": "false", "CETCD_ETCD_DOWNLOAD": "false"})
-    try:
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path), "CETCD_ETCD_SEARCH_PATH": "false", "CETCD_ETCD_DOWNLOAD": "false"}) as empty:
         empty.start()
         assert "cetcd versions import" in cetcd(empty, "create", "orders", code=1)
         assert "cetcd versions import" in cetcd(empty, "create", "orders", "--version", "v3.5.16", code=3)
-    finally:
-        empty.end()
 
 
 def test_untrusted_certificate_suggests_ca_file(server, tmp_path):

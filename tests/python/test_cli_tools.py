@@ -68,8 +68,7 @@ def test_stray_token_is_not_sent_with_the_long_term_key(server, orders, exported
 
 def test_unknown_variables_are_warnings():
     unknown = {"CETCD_SERVICE_HOST": "10.96.0.7", "CETCD_STORE_PORT": "tcp://10.96.0.8:2379", "CETCD_LISTNE": "hunter2", "CETCD_BYTES": "\udcff"}
-    server = Server(unknown)
-    try:
+    with Server(unknown) as server:
         server.start()
         done = subprocess.run([BINARY, "store", "backup", server.home / "copy.db"], env=environment_of(server, **unknown), capture_output=True, text=True, check=False)
         assert done.returncode == 0, done.stderr
@@ -78,8 +77,6 @@ def test_unknown_variables_are_warnings():
         for output in (server.log.read_text(), doctor.stderr):
             assert [output.count(f"warning: {name} is not a setting") for name in unknown] == [1] * len(unknown), output
             assert "The nearest setting is CETCD_LISTEN." in output and "hunter2" not in output
-    finally:
-        server.end()
 
 
 def test_names_of_instances_are_completed(server, orders):

@@ -80,12 +80,9 @@ def guide_server(client, versions, tmp_path):
     """A service with no settings for networks or public addresses, and only the older etcd."""
     (tmp_path / "versions").mkdir()
     (tmp_path / "versions" / versions[0]).symlink_to(VERSIONS / versions[0])
-    server = Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path / "versions"), "CETCD_ETCD_SEARCH_PATH": "false"}, remote=False)
-    server.config.write_text("")
-    try:
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path / "versions"), "CETCD_ETCD_SEARCH_PATH": "false"}, remote=False) as server:
+        server.config.write_text("")
         yield server.start()
-    finally:
-        server.end()
 
 
 @contextlib.contextmanager

@@ -31,13 +31,10 @@ def server():
     folder, _ = found()
     port = free_port()
     with alertmanager() as url:
-        server = Server({"CETCD_MONITOR_INTERVAL_SECONDS": "1", "CETCD_CONSOLE_KEYS": "write", "CETCD_ALERTS_ALERTMANAGER": url,
-                         "CETCD_INTERNET_ADDRESS": "127.0.0.1", "CETCD_INTERNET_PORTS": f"{port}-{port}",
-                         "CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus" if folder else ""})
-        try:
+        with Server({"CETCD_MONITOR_INTERVAL_SECONDS": "1", "CETCD_CONSOLE_KEYS": "write", "CETCD_ALERTS_ALERTMANAGER": url,
+                     "CETCD_INTERNET_ADDRESS": "127.0.0.1", "CETCD_INTERNET_PORTS": f"{port}-{port}",
+                     "CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus" if folder else ""}) as server:
             yield server.start()
-        finally:
-            server.end()
 
 
 @contextlib.contextmanager

@@ -402,12 +402,9 @@ def server_with_a_broken_version(tmp_path):
         (broken / tool).symlink_to(VERSIONS / "v3.5.16" / tool)
     (broken / "etcd").write_text("#!/bin/sh\necho 'this version does not start' >&2\nexit 1\n")
     (broken / "etcd").chmod(0o755)
-    server = Server({"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_ETCD_SEARCH_PATH": "false",
-                     "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_ETCD_SEARCH_PATH": "false",
+                 "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
         yield server.start()
-    finally:
-        server.end()
 
 
 @pytest.mark.skipif("v3.5.16" not in installed_versions(), reason="v3.5.16 is not installed")

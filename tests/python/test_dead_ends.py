@@ -9,7 +9,7 @@ from support.command import cetcd
 from support.etcd import etcdctl
 from support.life import described, quiet, wait_until_gone, wait_until_running
 from support.members import health, made, member_processes, wipe
-from support.server import VERSIONS, Server, free_port, needs_own_members
+from support.server import VERSIONS, Server, free_port, needs_own_members, server_fixture
 from support.waiting import until
 from test_auth import Cluster
 from test_backups import flip, one, stored_data, taken
@@ -19,33 +19,24 @@ pytestmark = needs_own_members
 PASSWORD = "set-with-etcdctl"
 
 
-@pytest.fixture
-def isolating_server():
-    server = Server({"CETCD_CHARGING_ON_EXPIRY": "isolate"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+isolating_server = server_fixture({"CETCD_CHARGING_ON_EXPIRY": "isolate"})
 
 
 @pytest.fixture
 def offline_server(tmp_path, version):
     """Has no etcd binaries in `tmp_path / "versions"`, and its mirror refuses connections."""
     (tmp_path / "versions").mkdir()
-    server = Server(
+    with Server(
         {
             "CETCD_ETCD_VERSIONS_DIR": str(tmp_path / "versions"),
             "CETCD_ETCD_SEARCH_PATH": "false",
             "CETCD_ETCD_DOWNLOAD": "true",
             "CETCD_ETCD_DOWNLOAD_URL": f"http://127.0.0.1:{free_port()}/etcd-{{version}}-{{os}}-{{arch}}.tar.gz",
         }
-    )
-    # A version is offered for download only if its checksum is known.
-    server.config.write_text(f'{server.config.read_text()}\n[etcd.sums]\n"{version}" = "{"0" * 64}"\n')
-    try:
+    ) as server:
+        # A version is offered for download only if its checksum is known.
+        server.config.write_text(f'{server.config.read_text()}\n[etcd.sums]\n"{version}" = "{"0" * 64}"\n')
         yield server.start()
-    finally:
-        server.end()
 
 
 def until_suggested(api, instance, command):

@@ -101,11 +101,9 @@ def minio():
 
 @pytest.fixture
 def server(minio):
-    started = Server({"AWS_EC2_METADATA_DISABLED": "true"}).start()
-    try:
+    with Server({"AWS_EC2_METADATA_DISABLED": "true"}) as started:
+        started.start()
         yield started
-    finally:
-        started.end()
 
 
 @pytest.mark.timeout(900)

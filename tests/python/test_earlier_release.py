@@ -22,13 +22,10 @@ ARCHIVE = Path(__file__).parent / "fixtures/release-0.1.tar.xz"
 def earlier():
     if not (VERSIONS / VERSION / "etcd").exists():
         pytest.skip(f"no etcd {VERSION} here: scripts/versions {VERSION}")
-    server = Earlier(ARCHIVE, {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_MAINTENANCE_WINDOW": window_in(2)})
-    try:
+    with Earlier(ARCHIVE, {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_MAINTENANCE_WINDOW": window_in(2)}) as server:
         assert server.store_schema() == 1
         server.start_data_plane()
         yield server
-    finally:
-        server.end()
 
 
 @pytest.mark.timeout(900)  # it rolls nine members twice; each of its waits has a limit of its own

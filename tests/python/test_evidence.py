@@ -204,12 +204,9 @@ def slow_server(version, tmp_path):
     slow = f'case "$*" in *--name=etcd-*-etcd-*) [ -e "{hold}" ] && exec "{sys.executable}" "{script}" "{hold}" {real} ;; esac'
     (folder / "etcd").write_text(f"#!/bin/sh\n{slow}\nexec {real}\n")
     (folder / "etcd").chmod(0o755)
-    server = Server({"CETCD_ETCD_VERSIONS_DIR": str(folder.parent), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(folder.parent), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
+        server.on_exit.callback(hold.unlink, missing_ok=True)
         yield server.start()
-    finally:
-        hold.unlink(missing_ok=True)
-        server.end()
 
 
 def expect_no_restart(api, instance, directory, status, e2e):

@@ -131,8 +131,7 @@ def usual_limit():
 def test_idle_slow_and_large_clients_of_one_address_delay_no_other(proxied, usual_limit, e2e):
     if not e2e:
         pytest.skip("half a minute of measuring: in the long form only")
-    server = Server({"CETCD_TRUSTED_PROXIES": PROXY, "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
+    with Server({"CETCD_TRUSTED_PROXIES": PROXY, "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
         server.start()
         raw = server.raw()
         raw.connection = Connection(server.port, proxied)
@@ -142,5 +141,3 @@ def test_idle_slow_and_large_clients_of_one_address_delay_no_other(proxied, usua
                 taken = latencies(raw, 10)
             print(f"{attack.__name__}: {len(taken)} requests, usually {usual * 1000:.1f} ms, at most {max(taken) * 1000:.1f} ms")
             assert max(taken) <= usual + DELAY, attack.__name__
-    finally:
-        server.end()

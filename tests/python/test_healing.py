@@ -13,19 +13,12 @@ from support.etcd import Client, etcdctl
 from support.figures import recovered, target
 from support.life import described, refused
 from support.members import client_url, health, listed, made, member_processes, settled, wipe
-from support.server import Server
+from support.server import server_fixture
 from support.waiting import until
 
 
-@pytest.fixture
-def automatic_server():
-    """A server that goes on without a quorum by itself."""
-    server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_RECOVERY_POLICY": "automatic"})
-    try:
-        server.start()
-        yield server
-    finally:
-        server.end()
+# A server that goes on without a quorum by itself.
+automatic_server = server_fixture({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_RECOVERY_POLICY": "automatic"})
 
 
 def lose(processes):

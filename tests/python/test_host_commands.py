@@ -36,7 +36,8 @@ def test_host_commands_use_the_settings_of_the_service(minio, version, tmp_path,
     if source == "file":
         section = f'[backup]\nurl = "{url}"\naccess_key_id = "{key}"\nsecret_access_key = "{secret}"\n'
         server.config.write_text(f"{server.config.read_text()}\n{section}")
-    try:
+    with server:
+        server.on_exit.callback(lambda: server.running() or server.start())
         instance, _, _ = made(server.start(), version, tmp_path, 1, name="orders")
         cetcd(server, "snapshot", "create", instance, "one")
         cetcd(server, "snapshot", "verify", instance, "one", **NO_METADATA)
@@ -53,10 +54,6 @@ def test_host_commands_use_the_settings_of_the_service(minio, version, tmp_path,
         assert "settings.sealed: it is damaged" in checks(server)[1]
         server.start()
         assert not checks(server)[1]
-    finally:
-        if not server.running():
-            server.start()
-        server.end()
 
 
 def with_a_snapshot(server, version, directory):
@@ -99,13 +96,11 @@ def test_a_deleted_instance_is_restored_by_its_last_name(own_server, version, tm
 def test_an_adopted_instance_is_restored_with_its_own_settings(own_server, version, tmp_path):
     instance = with_a_snapshot(own_server, version, tmp_path)
     (tmp_path / "key").write_bytes((own_server.data_dir / "master.key").read_bytes())
-    other = Server({"CETCD_STORE_MASTER_KEY": str(tmp_path / "key")}).start()
-    try:
+    with Server({"CETCD_STORE_MASTER_KEY": str(tmp_path / "key")}) as other:
+        other.start()
         shutil.copytree(own_server.data_dir / "backups" / instance, other.data_dir / "backups" / instance)
         assert cetcd(other, "snapshot", "adopt", instance).split() == ["last"]
         until("the service lists the snapshot", lambda: not other.raw().call("DescribeEtcdBackups", {"InstanceId": instance}).code)
         new = cetcd(other, "snapshot", "restore", instance, "last", "--new", "again").strip()
         assert_restored_like_the_original(other, new, tmp_path)
         cetcd(other, "snapshot", "verify", "orders", "last")
-    finally:
-        other.end()

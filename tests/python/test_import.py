@@ -13,7 +13,7 @@ from types import SimpleNamespace
 import pytest
 from support.clients import Sdk
 from support.command import cetcd, environment_of, output_of
-from support.disk import leave_free
+from support.disk import leave_free, server_with_mount
 from support.etcd import Client, etcdctl
 from support.files import below
 from support.imports import LEASE, expect_same_keys, filled, imported, keys_of, warnings
@@ -21,11 +21,10 @@ from support.life import refused, wait_until_gone, wait_until_running
 from support.members import problems
 from support.raw import REGION
 from support.replicas import but, leader, replicated
-from support.server import BINARY, Server, newest_of_each_line
+from support.server import BINARY, NO_RATE_LIMIT, Server, newest_of_each_line
 from support.storage import Storage
 from support.waiting import until
 from test_backups import one, taken
-from test_restore_preparation import server_with_mount
 from test_rights import user
 
 pytestmark = pytest.mark.timeout(300)
@@ -245,16 +244,16 @@ def test_interrupted_uploads_leave_nothing(own_server, source):
 
 
 def test_full_disk_refuses_the_import(source):
-    with server_with_mount("backup-work") as (server, folder):
+    with server_with_mount("2g", "backup-work", NO_RATE_LIMIT) as (server, folder):
         leave_free(folder, 1_000_000)
         assert "not enough space" in cetcd(server, "snapshot", "import", str(source.snapshot), "--new", "full", code=REFUSED)
         expect_nothing(server)
 
 
-def test_unreachable_storage_refuses_the_import(source, tmp_path):
+def test_unreachable_storage_refuses_the_import(source, tmp_path, request):
     storage = Storage()
-    server = Server(storage.settings())
-    try:
+    request.addfinalizer(storage.end)
+    with Server(storage.settings()) as server:
         server.start()
         early = ticket(server)
         storage.down()
@@ -264,9 +263,6 @@ def test_unreachable_storage_refuses_the_import(source, tmp_path):
         storage.up()
         until("the storage is usable", lambda: "UploadTicket" in server.raw().call("ImportEtcdSnapshot", {"NewInstance": TARGET}).response)
         expect_same_keys(Sdk(server), imported(server, source.snapshot), source.keys, tmp_path)
-    finally:
-        server.end()
-        storage.end()
 
 
 def test_upload_needs_a_ticket_and_the_right_to_create(own_server, source):

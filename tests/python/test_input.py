@@ -107,8 +107,7 @@ def test_credentials_are_read_as_a_shell_reads_them(server, tmp_path):
 
 
 def test_settings_accept_utf16_tilde_and_level_warning(tmp_path):
-    server = Server({"HOME": str(tmp_path)})
-    try:
+    with Server({"HOME": str(tmp_path)}) as server:
         server.config.write_bytes(f'log.level = "Warning"\n{CONFIG}'.replace("\n", "\r\n").encode("utf-16"))
         server.start()
         assert " INFO " not in server.log.read_text()
@@ -129,8 +128,6 @@ def test_settings_accept_utf16_tilde_and_level_warning(tmp_path):
             CETCD_DATA_DIR=None,
         )
         assert str(tmp_path / "file") in error and not (server.home / "~").exists()
-    finally:
-        server.end()
 
 
 def test_ca_file_is_read_in_every_saved_form(server, tmp_path):

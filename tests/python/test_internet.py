@@ -24,13 +24,10 @@ STRANGER = "127.0.0.9"  # who does not bind comes from 127.0.0.1
 def open_server():
     """A service with a public address of its own: no other service of this machine draws one of these."""
     address = f"127.{random.SystemRandom().randrange(251, 255)}.{random.SystemRandom().randrange(256)}.1"
-    server = Server({"CETCD_INTERNET_ADDRESS": address, "CETCD_INTERNET_PORTS": PORTS, "CETCD_INTERNET_NAME": NAME,
-                     "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    server.public = address
-    try:
+    with Server({"CETCD_INTERNET_ADDRESS": address, "CETCD_INTERNET_PORTS": PORTS, "CETCD_INTERNET_NAME": NAME,
+                 "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
+        server.public = address
         yield server.start()
-    finally:
-        server.end()
 
 
 def internet(api, instance):

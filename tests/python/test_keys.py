@@ -5,20 +5,14 @@ import base64
 import pytest
 from support.etcd import etcdctl
 from support.members import made
-from support.server import Server
+from support.server import server_fixture
 
 
 def encoded(data):
     return base64.b64encode(data).decode()
 
 
-@pytest.fixture(scope="module")
-def server():
-    server = Server({"CETCD_CONSOLE_KEYS": "write", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+server = server_fixture({"CETCD_CONSOLE_KEYS": "write", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"}, scope="module")
 
 
 class Cluster:

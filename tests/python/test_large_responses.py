@@ -7,7 +7,7 @@ from support.changes import until_idle
 from support.clients import ApiError, Sdk
 from support.etcd import Client
 from support.members import made
-from support.server import Server, installed_versions
+from support.server import installed_versions, server_fixture
 
 MIB = 1 << 20
 
@@ -24,13 +24,7 @@ class Cluster:
         return self.api.extension(action, {"InstanceId": self.instance, **request})
 
 
-@pytest.fixture(scope="module")
-def server():
-    server = Server({"CETCD_CONSOLE_KEYS": "read", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+server = server_fixture({"CETCD_CONSOLE_KEYS": "read", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"}, scope="module")
 
 
 @pytest.fixture(scope="module")

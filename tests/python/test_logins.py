@@ -37,11 +37,8 @@ def issuer():
 
 @pytest.fixture(scope="module")
 def server(issuer):
-    server = Server({"CETCD_IDENTITY_PROVIDERS": f"ci={issuer}"})
-    try:
+    with Server({"CETCD_IDENTITY_PROVIDERS": f"ci={issuer}"}) as server:
         yield server.start()
-    finally:
-        server.end()
 
 
 def token(issuer, client, audience="cetcd"):

@@ -4,18 +4,16 @@ import contextlib
 import os
 import shutil
 import signal
-import subprocess
 from pathlib import Path
 
 import pytest
 from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import Sdk
 from support.command import cetcd
-from support.disk import mount
+from support.disk import server_with_mount
 from support.etcd import Client
 from support.life import described, quiet
 from support.members import client_url, health, made, member_processes
-from support.server import Server
 from support.waiting import until
 from test_backups import one
 from test_healing import a_follower
@@ -111,19 +109,8 @@ def test_defragmentation_waits_for_a_running_snapshot(cluster):
 
 @pytest.fixture
 def small_server():
-    server = Server()
-    server.data_dir.mkdir(0o700)
-    mount(server.data_dir, "512m")
-    try:
-        if not server.data_dir.is_mount():
-            pytest.skip("mounting a disk that can be filled takes root")
-        yield server.start()
-    finally:
-        server.end()
-        if server.data_dir.is_mount():
-            subprocess.run(["umount", "--lazy", server.data_dir], check=True)
-            server.data_dir.rmdir()
-            server.home.rmdir()
+    with server_with_mount("512m") as (server, _):
+        yield server
 
 
 def test_defragmentation_without_disk_space_fails_and_cleans_up(small_server, version, tmp_path):

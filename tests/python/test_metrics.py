@@ -1,22 +1,14 @@
 """What members' metrics say, from the service's own memory, as charts take it."""
 
-import pytest
 from support.changes import SteadyWriter
 from support.clients import Sdk
 from support.life import refused
 from support.members import made, member_processes
-from support.server import Server
+from support.server import server_fixture
 from support.waiting import until
 
 
-@pytest.fixture
-def quick_server():
-    server = Server({"CETCD_MONITOR_INTERVAL_SECONDS": "1"})
-    try:
-        server.start()
-        yield server
-    finally:
-        server.end()
+quick_server = server_fixture({"CETCD_MONITOR_INTERVAL_SECONDS": "1"})
 
 
 def series(api, instance, name):

@@ -14,10 +14,10 @@ import time
 import grpc
 import pytest
 from support.command import cetcd
-from support.disk import mount
+from support.disk import server_with_mount
 from support.etcd import Client
 from support.members import made, member_processes, wipe
-from support.server import ROOT, VERSIONS, Server
+from support.server import ROOT, VERSIONS
 from support.store import edit
 from support.waiting import until
 from test_charging import PREPAID, end_lease
@@ -40,17 +40,9 @@ def server(version, tmp_path_factory):
     (versions / version).symlink_to(VERSIONS / version)
     (versions / broken_patch(version)).mkdir()
     (versions / broken_patch(version) / "etcd").symlink_to("/bin/false")
-    server = Server({"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_CHARGING_ON_EXPIRY": "isolate", "CETCD_LIMITS_INSTANCES_PER_REGION": "10"})
-    server.data_dir.mkdir(0o700)
-    mount(server.data_dir, "4g")
-    try:
-        yield server.start()
-    finally:
-        server.end()
-        if server.data_dir.is_mount():
-            subprocess.run(["umount", "--lazy", server.data_dir], check=True)
-            server.data_dir.rmdir()
-            server.home.rmdir()
+    settings = {"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_CHARGING_ON_EXPIRY": "isolate", "CETCD_LIMITS_INSTANCES_PER_REGION": "10"}
+    with server_with_mount("4g", settings=settings, required=False) as (server, _):
+        yield server
 
 
 class Night:

@@ -38,7 +38,7 @@ class Release:
         """A service with a new data directory."""
         server = Server(self.settings | ({"CETCD_STORE_URL": url_of(etcd)} if etcd else {}), remote=False)
         server.config.write_text(self.config)
-        self.ends.callback(server.end)
+        self.ends.enter_context(server)
         return server
 
     def etcd(self, version, name="store"):

@@ -24,13 +24,9 @@ def server():
     kubectl("create", "namespace", shop.namespace)
     server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "0"})
     server.config.write_text(f'{config()}custom_resources = true\nresource_namespaces = ["{shop.namespace}"]\n')
-    try:
+    with server:
+        server.on_exit.callback(kubectl, "delete", "namespace", shop.namespace, "--ignore-not-found", "--timeout=2m")
         yield server.start()
-    finally:
-        try:
-            kubectl("delete", "namespace", shop.namespace, "--ignore-not-found", "--timeout=2m")
-        finally:
-            server.end()
     until("no object is left", lambda: not kubectl("get", "pods,pvc,services,secrets", "-o", "name"), 60)
 
 

@@ -5,7 +5,7 @@ from urllib.parse import quote, quote_plus
 
 import pytest
 from support.command import cetcd, output_of
-from support.server import Server
+from support.server import server_fixture
 from support.store import edit
 from test_access import CREATION, DENIED, As, document, refused
 
@@ -13,13 +13,9 @@ ACCOUNT = "100000000001"
 INVALID = "InvalidParameterValue"
 
 
-@pytest.fixture(scope="module")
-def server():
-    server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_IDENTITY_PROVIDERS": "ci=https://ci.example.test"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+server = server_fixture(
+    {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000", "CETCD_IDENTITY_PROVIDERS": "ci=https://ci.example.test"}, scope="module"
+)
 
 
 def root_of(server):

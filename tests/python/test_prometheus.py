@@ -38,13 +38,10 @@ def made_with(retention=10):
 def watching_server():
     folder = programs()
     # The interval is a scrape's time limit too: with one second, a busy machine makes members look down.
-    server = Server({"CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus", "CETCD_PROMETHEUS_SCRAPE_INTERVAL_SECONDS": "3",
-                     "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    server.programs = folder
-    try:
+    with Server({"CETCD_PROMETHEUS_BINARY": f"{folder}/prometheus", "CETCD_PROMETHEUS_SCRAPE_INTERVAL_SECONDS": "3",
+                 "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
+        server.programs = folder
         yield server.start()
-    finally:
-        server.end()
 
 
 def promtool(server, *arguments):
@@ -216,8 +213,7 @@ def test_who_watches_is_chosen_by_the_command_line(watching_server, version, tmp
 def test_grafana_password_is_passed_in_a_private_file(version):
     settings, password = made_with(), "pa$s${HOME}"
     settings["MonitorSettings"]["PrometheusCreationParam"]["GrafanaPassword"] = password
-    server = Server({"CETCD_PROMETHEUS_BINARY": f"{programs()}/prometheus", "CETCD_GRAFANA_BINARY": shutil.which("true")})
-    try:
+    with Server({"CETCD_PROMETHEUS_BINARY": f"{programs()}/prometheus", "CETCD_GRAFANA_BINARY": shutil.which("true")}) as server:
         api = Sdk(server.start())
         follow_creation(api, api.call("CreateEtcdInstance", creation(version, 1, AdvancedSettings=settings))["InstanceId"])
         ini = until("grafana.ini is written", lambda: next(server.data_dir.glob("runtime/prometheus/prom-*/grafana/config/grafana.ini"), None))
@@ -226,8 +222,6 @@ def test_grafana_password_is_passed_in_a_private_file(version):
         file = Path(reference[1])
         assert (file.read_text(), file.stat().st_mode & 0o077) == (password, 0)
         assert [one["GrafanaReason"] for one in api.extension("DescribeEtcdPrometheus", {})["Prometheus"]] == [""]
-    finally:
-        server.end()
 
 
 class Elsewhere(BaseHTTPRequestHandler):

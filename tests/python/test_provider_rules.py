@@ -84,12 +84,9 @@ def serving(tls=None, elsewhere=None):
 
 @contextlib.contextmanager
 def started(issuer, names, settings):
-    server = Server({"CETCD_IDENTITY_PROVIDERS": ",".join(f"{name}={issuer}/{name}" for name in names), "NO_PROXY": "127.0.0.1"})
-    server.config.write_text(CONFIG + settings)
-    try:
+    with Server({"CETCD_IDENTITY_PROVIDERS": ",".join(f"{name}={issuer}/{name}" for name in names), "NO_PROXY": "127.0.0.1"}) as server:
+        server.config.write_text(CONFIG + settings)
         yield server.start()
-    finally:
-        server.end()
 
 
 @pytest.fixture(scope="module")

@@ -54,13 +54,10 @@ def issuer(place):
 
 @pytest.fixture(scope="module")
 def server(issuer):
-    server = Server({"CETCD_TRUSTED_PROXIES": "127.0.0.1", "CETCD_CONSOLE_PATH": "/etcd/", "CETCD_METRICS_NETWORKS": "127.0.0.9",
-                     "CETCD_IDENTITY_PROVIDERS": f"company={issuer}"})
-    server.config.write_text(CONFIG + SIGN_IN)
-    try:
+    with Server({"CETCD_TRUSTED_PROXIES": "127.0.0.1", "CETCD_CONSOLE_PATH": "/etcd/", "CETCD_METRICS_NETWORKS": "127.0.0.9",
+                 "CETCD_IDENTITY_PROVIDERS": f"company={issuer}"}) as server:
+        server.config.write_text(CONFIG + SIGN_IN)
         yield server.start()
-    finally:
-        server.end()
 
 
 def command(program, folder, text):

@@ -22,11 +22,8 @@ def test_method_list_includes_locks_and_elections(server, version, tmp_path):
 def test_feature_gates_follow_the_settings(server):
     default = feature_gates(server)
     assert [default.get(name) for name in ("Prometheus", "Grafana", "Kubernetes", "ReadKeys", "WriteKeys")] == [False] * 5
-    reading = Server({"CETCD_CONSOLE_KEYS": "read"})
-    try:
+    with Server({"CETCD_CONSOLE_KEYS": "read"}) as reading:
         assert feature_gates(reading.start()) == {**default, "ReadKeys": True}
-    finally:
-        reading.end()
 
 
 def test_finance_host_serves_both_finance_regions(server):
@@ -39,9 +36,6 @@ def test_finance_host_serves_both_finance_regions(server):
 
 
 def test_etcd_3_4_and_3_7_are_downloadable_by_default(tmp_path):
-    empty = Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path)})
-    try:
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(tmp_path)}) as empty:
         offered = Sdk(empty.start()).call("DescribeEtcdAvailableVersions")["Versions"]
-    finally:
-        empty.end()
     assert {"v3.4.27", "v3.7.1"} <= {one["Version"] for one in offered}

@@ -116,15 +116,12 @@ def shell():
     settings |= {"CETCD_INTERNET_ADDRESS": "127.255.0.1", "CETCD_INTERNET_PORTS": f"{(port := free_port())}-{port}"}
     settings["CETCD_CONSOLE_KEYS"] = "read"
     with alertmanager() as url:
-        server = Server({**settings, "CETCD_ALERTS_ALERTMANAGER": url})
-        try:
+        with Server({**settings, "CETCD_ALERTS_ALERTMANAGER": url}) as server:
             shell = Shell(server.start())
             # What needs a program that this machine does not have.
             shell.impossible = [f"cetcd prometheus {word}" for word in ("attach", "get", "detach", "delete") if not folder]
             shell.impossible += [] if url else ["cetcd silence"]
             yield shell
-        finally:
-            server.end()
 
 
 @pytest.mark.timeout(600)

@@ -27,16 +27,13 @@ def server():
     if not (VERSIONS / VERSION / "etcd").exists():
         pytest.skip(f"needs etcd {VERSION}; run scripts/versions {VERSION}")
     settings = {"CETCD_RUNTIME_ADDRESS_BLOCK": str(BLOCK), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}
-    server = Earlier(ARCHIVE, {**settings, "CETCD_MAINTENANCE_WINDOW": window_in(2)})
-    try:
+    with Earlier(ARCHIVE, {**settings, "CETCD_MAINTENANCE_WINDOW": window_in(2)}) as server:
         assert server.store_schema() == 2
         server.start_data_plane()
         server.start()
         for name in ("orders", "guarded"):
             wait_until_running(Sdk(server), read_facts(server)["instances"][name], 120)
         yield server
-    finally:
-        server.end()
 
 
 def read_facts(server):

@@ -120,12 +120,9 @@ def test_a_store_moves_to_etcd_and_is_lost_there_and_recovered_and_moves_back(ow
         server.stop()
         assert "store migrate" in cetcd(server, "serve", "--store", url_of(store), code=1)
         cetcd(server, "store", "migrate", "--store", url_of(store))
-        other = Server({"CETCD_STORE_URL": url_of(store), "CETCD_STORE_MASTER_KEY": str(server.data_dir / "master.key")}).start()
-        try:
+        with Server({"CETCD_STORE_URL": url_of(store), "CETCD_STORE_MASTER_KEY": str(server.data_dir / "master.key")}) as other:
+            other.on_exit.callback(other.start().stop)
             assert described(Sdk(other), instance) and "cannot become the control plane leader" in other.log_tail(), "the members are not its own"
-        finally:
-            other.stop()
-            other.end()
         heals()
         until("the leader has made a copy", lambda: list(server.data_dir.glob("runtime/*/cetcd.db")))
         server.stop()

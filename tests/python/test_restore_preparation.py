@@ -1,45 +1,19 @@
 """A restore in place prepares while the cluster serves, and then needs only a majority."""
 
-import shutil
-import subprocess
-from contextlib import contextmanager
-
 import grpc
 import pytest
 from support.changes import tasks_of, until_idle
 from support.clients import Sdk
-from support.disk import leave_free, mount
+from support.disk import leave_free, server_with_mount
 from support.etcd import Client, etcdctl
 from support.life import quiet
 from support.members import health, made, member_processes, one_cluster
-from support.server import Server
+from support.server import NO_RATE_LIMIT
 from support.waiting import until
 from test_backups import fill, restored, taken
 
 pytestmark = pytest.mark.timeout(240)
 MB = 1_000_000
-
-
-@contextmanager
-def server_with_mount(path):
-    """Yields a server that has a file system of its own at `path` in its data directory, and that folder."""
-    server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    folder = server.data_dir
-    folder.mkdir(0o700)
-    for name in path.split("/"):
-        folder /= name
-        folder.mkdir(0o700)
-    try:
-        if not mount(folder, "2g"):
-            pytest.skip("mounting a disk that can be filled takes root")
-        yield server.start(), folder
-    finally:
-        try:
-            server.end()
-        finally:
-            if folder.is_mount():
-                subprocess.run(["umount", "--lazy", folder], check=True)
-            shutil.rmtree(server.home, ignore_errors=True)
 
 
 class Subject:
@@ -71,7 +45,7 @@ class Subject:
 
 
 def test_members_are_restarted_while_the_safety_backup_fails(version, tmp_path):
-    with server_with_mount("backups") as (server, backups):
+    with server_with_mount("2g", "backups", NO_RATE_LIMIT) as (server, backups):
         subject = Subject(server, version, tmp_path, 3, megabytes=4)
         leave_free(backups, MB)
         subject.restore()
@@ -94,7 +68,7 @@ def test_members_are_restarted_while_the_safety_backup_fails(version, tmp_path):
 
 
 def test_small_disk_fails_the_restore_without_downtime(version, tmp_path):
-    with server_with_mount("runtime/members") as (server, members):
+    with server_with_mount("2g", "runtime/members", NO_RATE_LIMIT) as (server, members):
         subject = Subject(server, version, tmp_path, 1)
         (before,) = member_processes(server, subject.id).values()
         leave_free(members, 150 * MB)
@@ -115,7 +89,7 @@ def test_small_disk_fails_the_restore_without_downtime(version, tmp_path):
 
 
 def test_endpoint_opens_with_a_majority_and_old_data_never_rejoins(version, tmp_path):
-    with server_with_mount("runtime/members") as (server, members):
+    with server_with_mount("2g", "runtime/members", NO_RATE_LIMIT) as (server, members):
         subject = Subject(server, version, tmp_path, 3)
         # A file in this place makes every move of the member's old data fail.
         obstacle = members / subject.id / "2/.kept"

@@ -9,7 +9,7 @@ from support.clients import Sdk
 from support.command import cetcd
 from support.life import DEFAULT_POLICY, creation, follow_creation
 from support.raw import REGION
-from support.server import Server
+from support.server import server_fixture
 from test_access import DENIED, As, document, refused
 from test_backups import taken
 
@@ -19,13 +19,7 @@ COPY = {"SnapshotName": "manual", "NewInstance": {"Name": "copy"}}
 NUMBERS = itertools.count()
 
 
-@pytest.fixture(scope="module")
-def server():
-    server = Server({"CETCD_CHARGING_ON_EXPIRY": "isolate", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
-        yield server.start()
-    finally:
-        server.end()
+server = server_fixture({"CETCD_CHARGING_ON_EXPIRY": "isolate", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}, scope="module")
 
 
 @pytest.fixture(scope="module")

@@ -20,11 +20,8 @@ def server():
     with alertmanager(f"http://127.0.0.1:{receiver.port}/") as url:
         server = Server({"CETCD_ALERTS_ALERTMANAGER": url, "CETCD_ALERTS_AFTER_SECONDS": "0", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000"})
         server.alertmanager, server.receiver = url, receiver
-        try:
+        with receiver, server:
             yield server.start() if url else pytest.skip("no Alertmanager is on this machine")
-        finally:
-            server.end()
-            receiver.stop()
 
 
 @pytest.fixture(scope="module")

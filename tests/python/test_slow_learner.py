@@ -21,8 +21,8 @@ def test_resize_is_not_abnormal_while_a_learner_starts(version, tmp_path):
     wait = f'case "$*" in *cluster-state=existing*) while [ -e "{hold}" ]; do sleep 0.1; done ;; esac'
     (folder / "etcd").write_text(f'#!/bin/sh\n{wait}\nexec "{VERSIONS / version / "etcd"}" "$@"\n')
     (folder / "etcd").chmod(0o755)
-    server = Server({"CETCD_ETCD_VERSIONS_DIR": str(folder.parent), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(folder.parent), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
+        server.on_exit.callback(hold.unlink, missing_ok=True)
         api = Sdk(server.start())
         instance, etcd, certificates = made(server, version, tmp_path, 1)
         hold.touch()
@@ -41,6 +41,3 @@ def test_resize_is_not_abnormal_while_a_learner_starts(version, tmp_path):
         hold.unlink()
         until_idle(api, instance)
         assert len(described(api, instance)["Members"]) == 3
-    finally:
-        hold.unlink(missing_ok=True)
-        server.end()

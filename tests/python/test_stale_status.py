@@ -31,9 +31,9 @@ def test_without_a_leader_nothing_looks_healthy(version, tmp_path):
         }
         # The members are processes of the first server, so the second never leads.
         host, follower = Server(settings), Server(settings)
-        ends.callback(host.end)
+        ends.enter_context(host)
         instance, _, _ = made(host.start(), version, tmp_path, 1, name="orders")
-        ends.callback(follower.end)
+        ends.enter_context(follower)
         ends.callback(follower.stop)
         api = Sdk(follower.start())
         cetcd(follower, "wait", "orders", "--for", "healthy", "--timeout", "60")

@@ -29,7 +29,7 @@ class Bed:
 
     def replica(self):
         server = Server(self.settings)
-        self.ends.callback(server.end)
+        self.ends.enter_context(server)
         self.ends.callback(lambda: server.running() and server.kill())
         return server
 

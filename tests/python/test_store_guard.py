@@ -59,8 +59,7 @@ def without(server, *names):
 def killed(version, tmp_path_factory):
     """A service that was killed while its three members run, with changes in the log of its store only. Each test puts
     back what it took."""
-    server = Server()
-    try:
+    with Server() as server:
         server.start()
         instance, _, _ = made(server, version, tmp_path_factory.mktemp("killed"))
         Sdk(server).call("ModifyEtcdAttribute", {"InstanceId": instance, "Name": "last-change"})
@@ -69,8 +68,6 @@ def killed(version, tmp_path_factory):
         server.start()
         # All that was refused has left the members as they were, and the last change is there.
         assert Sdk(server).call("DescribeEtcdInstances", {"InstanceIds": [instance]})["Etcds"][0]["Name"] == "last-change"
-    finally:
-        server.end()
 
 
 @needs_own_members
@@ -193,12 +190,13 @@ def test_members_come_back_while_the_store_is_locked_and_everybody_is_told(own_s
 def test_what_is_left_of_a_data_directory_brings_the_service_back(version, tmp_path):
     server = Server({"CETCD_BACKUP_URL": f"file://{tmp_path}/storage", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
     writers = []
-    try:
+    with server:
         api = Sdk(server.start())
         instances = [made(server, version, tmp_path / name, size, Name=name) for name, size in (("one", 1), ("other", 1), ("three", 3))]
         for _, etcd, certificates in instances:
             writers.append(SteadyWriter([etcd["Endpoint"]], certificates))
             writers[-1].start()
+            server.on_exit.callback(writers[-1].over.set)
         first = instances[0][0]
         api.call("CreateEtcdSnapshot", {"InstanceId": first, "SnapshotName": "kept"})
         snapshots = lambda api: [(one["Name"], one["Size"] > 0) for one in api.call("DescribeEtcdSnapshots", {"InstanceId": first})["Snapshots"] or []]  # noqa: E731
@@ -230,10 +228,6 @@ def test_what_is_left_of_a_data_directory_brings_the_service_back(version, tmp_p
             writer.over.set()
             writer.join(30)
             writer.nothing_lost()
-    finally:
-        for writer in writers:
-            writer.over.set()
-        server.end()
 
 
 def members(server):

@@ -31,7 +31,7 @@ class Storage:
     def host(self, key=None):
         """A host that has nothing but this master key. Whatever it runs is killed at the end."""
         server = Server(self.settings)
-        self.ends.callback(server.end)
+        self.ends.enter_context(server)
         self.ends.callback(lose, server)
         if key:
             server.data_dir.mkdir(0o700)

@@ -17,12 +17,9 @@ def collector():
 
 @pytest.fixture
 def traced(collector):
-    server = Server({"CETCD_LOG_TRACES_URL": f"http://127.0.0.1:{collector.port}/v1/traces", "CETCD_LOG_ROTATE_MIB": "1",
-                     "OTEL_BSP_SCHEDULE_DELAY": "200"})
-    try:
+    with Server({"CETCD_LOG_TRACES_URL": f"http://127.0.0.1:{collector.port}/v1/traces", "CETCD_LOG_ROTATE_MIB": "1",
+                 "OTEL_BSP_SCHEDULE_DELAY": "200"}) as server:
         yield server.start()
-    finally:
-        server.end()
 
 
 def spans(collector, name, **wanted):

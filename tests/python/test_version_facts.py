@@ -17,11 +17,8 @@ def server(tmp_path_factory):
     versions = tmp_path_factory.mktemp("versions")
     (versions / "v3.6.4").symlink_to(VERSIONS / installed["v3.6"])
     (versions / "v3.7.1").symlink_to(VERSIONS / installed["v3.7"])
-    server = Server({"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})
-    try:
+    with Server({"CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}) as server:
         yield server.start()
-    finally:
-        server.end()
 
 
 def test_advisories_report_corruption_and_with_auth_the_bypasses(server, tmp_path):

@@ -52,12 +52,9 @@ images = {{ {images} }}
 @pytest.fixture
 def pod_server():
     """It runs processes too, in a third network."""
-    server = Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "0"})
-    server.config.write_text(config().replace("\n]", '\n{ id = "vpc-other123", subnets = [{ id = "subnet-other123", zone = 1 }] }]'))
-    try:
+    with Server({"CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}) as server:
+        server.config.write_text(config().replace("\n]", '\n{ id = "vpc-other123", subnets = [{ id = "subnet-other123", zone = 1 }] }]'))
         yield server.start()
-    finally:
-        server.end()
     until("no object is left", lambda: not kubectl("get", "pods,pvc,services,secrets", "-o", "name"), 60)
 
 

@@ -1,11 +1,16 @@
 """Disks: detecting their stalls, which are not the service's fault, and mounting small ones."""
 
+import contextlib
 import ctypes
 import os
 import shutil
 import subprocess
 import threading
 import time
+
+import pytest
+
+from .server import Server
 
 CLONE_NEWNS = 0x20000
 SLOW = 0.03  # seconds for a few bytes
@@ -45,6 +50,23 @@ def mount(folder, size):
     subprocess.run(["mount", "--make-rslave", "/"], check=True)
     subprocess.run(["mount", "-t", "tmpfs", "-o", f"size={size},mode=0700", "small", folder], check=True)
     return True
+
+
+@contextlib.contextmanager
+def server_with_mount(size, path="", settings=None, required=True):
+    """Yields a started server that has a file system of its own at `path` in its data directory, and that folder."""
+    with contextlib.ExitStack() as afterwards, Server(settings) as server:
+        folder = server.data_dir
+        folder.mkdir(0o700)
+        for name in filter(None, path.split("/")):
+            folder /= name
+            folder.mkdir(0o700)
+        if mount(folder, size):
+            afterwards.callback(shutil.rmtree, server.home, ignore_errors=True)
+            afterwards.callback(subprocess.run, ["umount", "--lazy", folder], check=True)
+        elif required:
+            pytest.skip("mounting a disk that can be filled takes root")
+        yield server.start(), folder
 
 
 def leave_free(folder, free):

@@ -26,10 +26,7 @@ def kube(version, tmp_path_factory):
 
 @pytest.fixture(scope="module")
 def kube_server(kube):
-    server = Server({"CETCD_KUBERNETES_KUBECONFIG": kube.of_service, "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}, remote=False)
-    server.config.write_text(kube.get("-n", "cetcd", "configmap", "cetcd")["data"]["cetcd.toml"])
-    try:
+    with Server({"CETCD_KUBERNETES_KUBECONFIG": kube.of_service, "CETCD_LIMITS_REQUESTS_PER_SECOND": "0"}, remote=False) as server:
+        server.config.write_text(kube.get("-n", "cetcd", "configmap", "cetcd")["data"]["cetcd.toml"])
         yield server.start()
-    finally:
-        server.end()
     until("no object is left", lambda: not kube("get", KINDS, "-l", "cetcd/instance", "-o", "name"))

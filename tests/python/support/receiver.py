@@ -14,6 +14,12 @@ class Receiver:
         self.server = None
         self.start()
 
+    def __enter__(self):
+        return self
+
+    def __exit__(self, *_):
+        self.stop()
+
     def start(self):
         receiver = self
 

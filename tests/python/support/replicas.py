@@ -25,7 +25,7 @@ def replicated(directory, version, config=None):
         servers = []
         for _ in range(3):
             server = Server(settings, remote=not config and not servers)
-            ends.callback(server.end)
+            ends.enter_context(server)
             if config:
                 server.config.write_text(config)
             servers.append(server.start())

@@ -1,5 +1,6 @@
 """The built server under test, started, killed and started again as its launch contract says."""
 
+import contextlib
 import fcntl
 import itertools
 import os
@@ -30,6 +31,7 @@ REMOTE = os.environ.get("CETCD_TEST_REMOTE") == "1"
 # keeps the members' processes.
 needs_own_members = pytest.mark.skipif(REMOTE, reason="members run under an agent here")
 VERSIONS = Path(os.environ.get("CETCD_ETCD_VERSIONS_DIR") or CACHE / "versions")
+NO_RATE_LIMIT = {"CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"}
 
 # The document's own network, and a second VPC for the requests that mix the two up.
 CONFIG = """\
@@ -113,12 +115,18 @@ class Server:
         self.agent_environment = None
         self.terminal = None  # what it is started in, where that is more than a test
         self.regions = {REGION}  # where a suite may have left an instance
+        self.on_exit = contextlib.ExitStack()  # callbacks that a `with` block runs before `end`
 
     def __enter__(self):
         return self
 
-    def __exit__(self, *_):
-        self.end()
+    def __exit__(self, failure, *_):
+        if failure:
+            print(self.log_tail())
+        try:
+            self.on_exit.close()
+        finally:
+            self.end()
 
     @property
     def host(self):
