@@ -186,6 +186,22 @@ def test_members_come_back_while_the_store_is_locked_and_everybody_is_told(own_s
 
 
 @needs_own_members
+def test_store_restored_without_its_settings_replaces_earlier_recoveries(tmp_path):
+    storage, copy = tmp_path / "storage", tmp_path / "cetcd.copy"
+    with Server({"CETCD_BACKUP_URL": f"file://{storage}"}) as server:
+        cetcd(server.start(), "store", "backup", str(copy))
+        server.stop()
+        cetcd(server, "store", "restore", str(copy))
+        server.start().stop()
+        # The record of the settings is lost too, so the next command does not know the backup storage.
+        shutil.rmtree(server.data_dir)
+        cetcd(server, "store", "restore", str(copy))
+        before = set(storage.glob("control-plane/store-*/*"))
+        server.start().stop()
+        assert set(storage.glob("control-plane/store-*/*")) - before, "the restored service does not write to backup storage"
+
+
+@needs_own_members
 @pytest.mark.timeout(300)
 def test_what_is_left_of_a_data_directory_brings_the_service_back(version, tmp_path):
     server = Server({"CETCD_BACKUP_URL": f"file://{tmp_path}/storage", "CETCD_LIMITS_REQUESTS_PER_SECOND": "1000000"})

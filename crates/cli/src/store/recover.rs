@@ -81,9 +81,14 @@ pub(super) async fn restore(global: &Global, Restore { file, key, config }: Rest
         inform!("warning: cannot read backup storage: {error}");
     }
     let own = recover::search(&recover::stores_in(&dir.path), &recovery.keys).sources;
-    recovery
-        .put_in_place(Some(source), None, newest_incarnation(source, &own, stored.as_deref().unwrap_or_default()))
-        .await?;
+    let listed = stored.as_deref().unwrap_or_default();
+    let mut replaced = newest_incarnation(source, &own, listed);
+    if !listed.iter().any(|copy| copy.identity == source.identity) {
+        // The service's storage is unknown or unreachable, and may hold copies of an earlier recovery. Incarnations are
+        // numbered by their start time, so this replaces all of them.
+        replaced = replaced.max(SystemClock.now().as_second().try_into().unwrap_or_default());
+    }
+    recovery.put_in_place(Some(source), None, replaced).await?;
     report(&dir.path, stored.is_ok().then_some(recovery.storage.as_ref())).await
 }
 
