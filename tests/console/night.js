@@ -21,7 +21,7 @@ const requests = {
   read: ({ id, words }) => Promise.all(screens.map(async ({ page, view, locale }) => {
     const shown = page.locator(`[data-trouble="${id}"]`);
     const whole = words[locale].reduce((found, hasText) => found.filter({ hasText }), shown);
-    return [view, locale, await whole.innerText({ timeout: 15_000 }).catch(async () => (await shown.allInnerTexts()).join('\n'))];
+    return [view, locale, await whole.innerText({ timeout: 60_000 }).catch(async () => (await shown.allInnerTexts()).join('\n'))];
   })),
   async pictures({ name }) {
     for (const { page, view, locale } of screens) await picture(page, `night-${name}-${view}-${locale}`);

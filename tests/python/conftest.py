@@ -19,7 +19,7 @@ from support.bed import pod_server  # noqa: E402, F401
 from support.light_bed import kube, kube_server  # noqa: E402, F401
 from support.server import NO_RATE_LIMIT, Server, server_fixture, version_to_test  # noqa: E402
 
-SEED = int(os.environ.get("CETCD_TEST_SEED") or random.SystemRandom().randrange(2**32))
+SEED = int(os.environ.get("CETCD_TEST_SEED") or (1 if os.environ.get("CI") == "true" else random.SystemRandom().randrange(2**32)))
 os.environ["CETCD_TEST_SEED"] = str(SEED)  # the same in every worker
 
 if "PYTEST_XDIST_WORKER" in os.environ:

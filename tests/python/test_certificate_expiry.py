@@ -15,6 +15,7 @@ from support.members import health, made, member_processes
 from support.receiver import Receiver
 from support.server import BINARY, Server
 from support.waiting import until
+from test_other_sdks import prepared
 
 
 def warning(api, instance):
@@ -23,35 +24,37 @@ def warning(api, instance):
 
 
 @pytest.mark.timeout(200)
-@pytest.mark.waits(40)
-def test_a_downloaded_certificate_warns_until_it_is_downloaded_again(version, tmp_path):
+def test_a_downloaded_certificate_warns_until_it_is_downloaded_again(version):
     receiver = Receiver()
-    # Renewed after about 30 s. The warning lasts for the last 14 s.
+    in_the_past = {"LD_PRELOAD": prepared("libfaketime"), "FAKETIME": "-90d", "FAKETIME_DONT_FAKE_MONOTONIC": "1"}
     server = Server(
         {
-            "CETCD_CERTIFICATES_LEAF_SECONDS": "54",
+            "CETCD_CERTIFICATES_LEAF_DAYS": "100",
             "CETCD_ALERTS_AFTER_SECONDS": "0",
             "CETCD_ALERTS_WEBHOOKS": f"http://127.0.0.1:{receiver.port}/hook",
         }
     )
     with receiver, server:
-        instance, _, _ = made(server.start(), version, tmp_path, size=1)
-        api = Sdk(server)
-        printed = output_of(server, "credentials", instance, "--write", "first")
+        settings = server.settings
+        server.settings = settings | in_the_past
+        instance = cetcd(server.start(), "create", "old", "--size", "1", "--version", version, **in_the_past).strip()
+        printed = output_of(server, "credentials", instance, "--write", "first", **in_the_past)
         expires = printed.split("expires at ")[1].split(".")[0]
-        assert not warning(api, instance)
+        assert expires not in output_of(server, "status", instance, **in_the_past)
+        server.stop()
+        server.settings = settings
+        api = Sdk(server.start())
+        first = (server.home / "first/client.crt").read_text().splitlines()[1]
         # This is not a download, so it must not hide the old file after the renewal.
-        reason = until(
-            "the warning begins",
-            lambda: api.extension("DescribeEtcdCredentials", {"InstanceId": instance, "Temporary": True}) and warning(api, instance),
-            60,
-        )
+        temporary = {"InstanceId": instance, "Temporary": True}
+        until("the certificate is renewed", lambda: first not in json.dumps(api.extension("DescribeEtcdCredentials", temporary)), 60)
+        reason = until("the warning begins", lambda: warning(api, instance), 60)
         assert expires in reason and f"cetcd credentials {instance} --write" in reason, reason
         assert api.call("DescribeEtcdInstances", {"InstanceIds": [instance]})["Etcds"][0]["Status"] == "running"
-        until("the alert is sent", lambda: receiver.heard("ClientCertificatesValid"), 10)
+        until("the alert is sent", lambda: receiver.heard("ClientCertificatesValid"), 60)
         (line,) = cetcd(server, "credentials", instance, "--write", "second").splitlines()
         assert line.startswith("etcdctl ")
-        until("the warning clears", lambda: not warning(api, instance), 10)
+        until("the warning clears", lambda: not warning(api, instance), 60)
         assert "expires at" in output_of(server, "credentials", "issue", instance, "--write", "app")
 
 

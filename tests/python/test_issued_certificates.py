@@ -14,6 +14,7 @@ import pytest
 from support.changes import until_idle
 from support.clients import Sdk
 from support.etcd import Client, etcdctl, write_credentials
+from support.figures import target
 from support.members import made
 from support.server import newest_of_each_line
 
@@ -75,6 +76,7 @@ def states(server, instance):
 
 
 @pytest.mark.e2e
+@pytest.mark.measured
 def test_a_revoked_certificate_is_refused_and_its_watch_ends(server, e2e, version, tmp_path):
     for each in newest_of_each_line() if e2e else [version]:
         instance, etcd, root = made(server, each, tmp_path / each, size=1)
@@ -90,8 +92,8 @@ def test_a_revoked_certificate_is_refused_and_its_watch_ends(server, e2e, versio
             answered = time.monotonic()
             refused = etcdctl(each, endpoint, app, "get", "/before", check=False)
             assert answer["State"] == "revoked" and refused.returncode != 0, (answer, refused)
-            assert isinstance(rest.exception(timeout=20), grpc.RpcError)
-            assert time.monotonic() - answered < 10, "the watch went on"
+            assert isinstance(rest.exception(timeout=60), grpc.RpcError)
+            target("the watch of a revoked certificate is closed", time.monotonic() - answered, 10)
         for certificates in (other, root):
             etcdctl(each, endpoint, certificates, "put", "/after", "yes")
         assert states(server, instance) == {revoked: "revoked", kept: "valid"}

@@ -11,7 +11,7 @@ from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import Sdk
 from support.command import cetcd
 from support.disk import server_with_mount
-from support.etcd import Client
+from support.etcd import Client, etcdctl
 from support.life import described, quiet
 from support.members import client_url, health, made, member_processes
 from support.waiting import until
@@ -118,12 +118,14 @@ def test_defragmentation_without_disk_space_fails_and_cleans_up(small_server, ve
     instance, etcd, certificates = made(server, version, tmp_path, size=1)
     quiet(Sdk(server), instance)
     fill(etcd["Endpoint"], certificates, 40)
+    # A snapshot forces etcd's pending commit, which would otherwise grow the database after the disk is filled.
+    etcdctl(version, etcd["Endpoint"], certificates, "snapshot", "save", str(tmp_path / "committed.db"))
     (member,) = member_processes(server, instance).values()
     with filler.open("wb") as file:
         os.posix_fallocate(file.fileno(), 0, shutil.disk_usage(server.data_dir).free - 25_000_000)
     (database_folder(member) / "db.tmp.123").write_bytes(bytes(10_000_000))
     assert "does not have enough disk space" in cetcd(server, "defrag", instance, code=1)
-    # The leftover file left 15 MB. etcd's last commit may since have taken a few of the 10 MB that it gave back.
+    # The leftover file left 15 MB.
     assert copies(member) == [] and shutil.disk_usage(server.data_dir).free > 15_000_000
     with Client(etcd["Endpoint"], certificates) as client:
         client.put("still", "writable")

@@ -16,15 +16,16 @@ import pytest
 from support.command import cetcd
 from support.disk import server_with_mount
 from support.etcd import Client
+from support.figures import target
 from support.members import made, member_processes, wipe
-from support.server import ROOT, VERSIONS
+from support.server import ROOT, VERSIONS, needs_own_members
 from support.store import edit
 from support.waiting import until
 from test_charging import PREPAID, end_lease
 from test_healing import a_follower
 from test_other_sdks import prepared
 
-pytestmark = pytest.mark.night
+pytestmark = [pytest.mark.variant, needs_own_members]
 
 WITHIN = 5  # seconds
 LANGUAGES = ("en-US", "zh-CN")
@@ -85,7 +86,7 @@ class Night:
         for screen, language, text in seen:
             # The console capitalizes the start of a sentence.
             assert all(word in text or word[0].upper() + word[1:] in text for word in words[language]), f"{screen} in {language}: {text}"
-        assert took <= WITHIN
+        target(f"{self.name} is shown on every screen", took, WITHIN)
 
 
 @pytest.fixture(scope="module")

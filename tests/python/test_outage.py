@@ -21,7 +21,6 @@ def first_put(endpoint, certificates, begun):
 
 
 @pytest.mark.e2e
-@pytest.mark.alone
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("size", [3, 5])
 def test_a_cluster_whose_members_all_end_or_are_restored_takes_writes_again_within_seconds(own_server, version, tmp_path, size):

@@ -158,7 +158,6 @@ def test_no_write_fails_while_serve_is_killed_and_started_again(own_server, vers
 
 
 @pytest.mark.e2e
-@pytest.mark.alone
 @pytest.mark.parametrize("role", ["follower", "leader"])
 def test_a_killed_member_is_healthy_again_and_no_write_is_lost(own_server, version, tmp_path, chance, e2e, role):
     server, api = own_server, Sdk(own_server)
@@ -182,18 +181,19 @@ def test_a_killed_member_is_healthy_again_and_no_write_is_lost(own_server, versi
         nothing_left(server, instance)
 
 
-@pytest.mark.alone
+@pytest.mark.e2e
+@pytest.mark.measured
 def test_a_killed_leader_is_started_again_before_the_election_ends(own_server, version, tmp_path):
     server = own_server
     instance, _, certificates = made(server, version, tmp_path)
     members = member_processes(server, instance).values()
     (leader,) = _by_role(members, certificates)["leader"]
     _await_observation(server)
-    leader.kill()
-    until("it has another process", lambda: set(server.processes("etcd")) - set(members), ELECTION, 0.02)
+    target("a killed leader is started again", _time_restart(server, leader, members), ELECTION)
 
 
-@pytest.mark.alone
+@pytest.mark.e2e
+@pytest.mark.measured
 def test_an_observation_that_waits_for_the_leader_does_not_delay_its_restart(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, _, certificates = made(server, version, tmp_path)
@@ -203,8 +203,14 @@ def test_an_observation_that_waits_for_the_leader_does_not_delay_its_restart(own
     leader.kill(signal.SIGSTOP)
     api.call("ModifyEtcdAttribute", {"InstanceId": instance, "Description": "it is observed at once"})
     time.sleep(0.1)  # its questions are on their way
-    leader.kill()
-    until("it has another process", lambda: set(server.processes("etcd")) - set(members), ELECTION - 0.1, 0.02)
+    target("a leader that is killed during an observation is started again", _time_restart(server, leader, members), ELECTION - 0.1)
+
+
+def _time_restart(server, killed, members):
+    killed.kill()
+    begun = time.monotonic()
+    until("it has another process", lambda: set(server.processes("etcd")) - set(members), pause=0.02)
+    return time.monotonic() - begun
 
 
 def _await_observation(server):

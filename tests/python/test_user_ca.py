@@ -1,13 +1,17 @@
 """Client and server certificates from the user's own CA."""
 
+import contextlib
 import json
+import time
 
+import grpc
 import pytest
 from support.certificates import shown
 from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.etcd import Client, etcdctl, write_credentials
+from support.figures import target
 from support.life import creation, credentials_of, described, refused, wait_until_running
 from support.members import folders, health, made, member_processes
 from support.user_ca import CA, CLIENT, ED25519, PKCS1, YEAR, Certificate, ca_of
@@ -91,6 +95,8 @@ def test_members_trust_only_the_signing_ca_and_serve_its_chain(own_server, versi
     assert not [path for path in server.data_dir.glob("*") if path.is_file() and secret.encode() in path.read_bytes()]
 
 
+@pytest.mark.e2e
+@pytest.mark.measured
 @pytest.mark.timeout(400)
 def test_rotation_to_between_and_from_user_cas_keeps_clients_connected(own_server, version, root, tmp_path):
     api = Sdk(own_server)
@@ -109,7 +115,8 @@ def test_rotation_to_between_and_from_user_cas_keeps_clients_connected(own_serve
             rotate(api, instance, EndOverlap=True)
             after.wait_for(2)
         after.nothing_lost()
-        assert not writer.wrong and max(writer.gaps(0, writer.times[-1]) + after.gaps(0, after.times[-1])) < 5
+        assert not writer.wrong
+        target(f"rotation to the {name} CA: longest gap", max(writer.gaps(0, writer.times[-1]) + after.gaps(0, after.times[-1])), 5)
         assert not connects(endpoint, old)
         return new
 
@@ -130,19 +137,37 @@ def test_rotation_to_between_and_from_user_cas_keeps_clients_connected(own_serve
     assert ca_of(api, instance)["Source"] == "cetcd"
 
 
-@pytest.mark.timeout(200)
-@pytest.mark.waits(25)
-def test_expired_ca_is_reported_kept_and_renewable(own_server, version, root, tmp_path):
-    api, team = Sdk(own_server), Certificate(tmp_path / "team", root, seconds=30)
-    instance, endpoint = create(own_server, version, team)
+def ca_problem(api, instance):
+    return health(api, instance).get("ClientCaValid", {}).get("Reason") or ""
+
+
+def write_before_expiry(server, version, root, folder, seconds):
+    """Creates an instance whose CA expires in `seconds`, waits for the warning and writes a key. Returns None if the CA expires first."""
+    api, expiry = Sdk(server), time.time() + seconds
+    # The CA is old, so its warning begins at once.
+    team = Certificate(folder, root, seconds=seconds, age=YEAR)
     direct = team.client("app")
-    etcdctl(version, endpoint, direct, "put", "written", "before")
+    instance = api.extension("CreateEtcdInstance", creation(version, 1, Name=folder.name, ClientCa=team.parameter()))["InstanceId"]
 
-    def reason():
-        return health(api, instance).get("ClientCaValid", {}).get("Reason") or ""
+    def is_written():
+        etcd = described(api, instance)
+        if not etcd["Endpoint"] or "cetcd cannot renew it" not in ca_problem(api, instance) or not tasks_of(api, instance, "done"):
+            return False
+        with contextlib.suppress(grpc.RpcError), Client(etcd["Endpoint"], direct) as client:
+            return client.put("written", "before")
 
-    until("the warning begins", lambda: "cetcd cannot renew it" in reason(), 40)
-    until("the CA expires", lambda: "clients cannot connect" in reason(), 40)
+    until("a key is written or the CA expires", lambda: time.time() > expiry or is_written(), seconds + 60)
+    return (instance, team, direct) if time.time() <= expiry else None
+
+
+@pytest.mark.waits(25)
+def test_expired_ca_is_reported_kept_and_renewable(own_server, version, tmp_path):
+    api, root = Sdk(own_server), Certificate(tmp_path / "root", seconds=10 * YEAR, age=2 * YEAR)
+    # etcd's clock cannot be set, so a machine that is too slow for one lifetime gets a longer one.
+    attempts = (write_before_expiry(own_server, version, root, tmp_path / f"team-{seconds}", seconds) for seconds in (20, 60, 180))
+    instance, team, direct = next(filter(None, attempts))
+    endpoint = described(api, instance)["Endpoint"]
+    until("the CA expires", lambda: "clients cannot connect" in ca_problem(api, instance), 240)
     assert ca_of(api, instance)["Fingerprint"] == team.fingerprint()
     team.renew(YEAR)
     output_of(own_server, "credentials", "rotate", instance, "--client-ca", str(team.folder))

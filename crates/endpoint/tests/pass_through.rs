@@ -443,6 +443,7 @@ async fn pair(change: impl FnOnce(&mut Options)) -> (Endpoint, TcpStream, TcpStr
 #[tokio::test]
 async fn while_a_route_is_held_requests_wait_and_answers_pass() {
     let (endpoint, mut client, mut member, address) = pair(|_| {}).await;
+    tokio::time::pause();
     endpoint.pause(&[address], 7, Duration::from_secs(1));
     endpoint.status_where(|status| status.quiesced == Some(7)).await;
     client.write_all(b"question").await.unwrap();
@@ -466,11 +467,12 @@ async fn a_pause_is_over_once_the_member_that_leaves_has_said_goodbye() {
     let endpoint = Endpoint::start(&[address], |_| {}).await;
     let mut client = endpoint.connect().await;
     let (mut member, _) = soon(listener.accept()).await.unwrap();
+    tokio::time::pause();
     endpoint.hold_until(&[address], 3, Duration::from_secs(1), Some(address));
     endpoint.status_where(|status| status.quiesced == Some(3)).await;
     // Only now: a member whose port is closed has 200 ms for its goodbye, and the status may take longer than that.
     drop(listener);
-    let held = Instant::now();
+    let held = tokio::time::Instant::now();
     client.write_all(b"question").await.unwrap();
     let mut question = [0; 8];
     assert!(tokio::time::timeout(Duration::from_millis(100), member.read_exact(&mut question)).await.is_err());
@@ -486,6 +488,7 @@ async fn an_answer_that_took_long_is_not_taken_for_the_goodbye() {
     let endpoint = Endpoint::start(&[address], |_| {}).await;
     let mut client = endpoint.connect().await;
     let (mut member, _) = soon(listener.accept()).await.unwrap();
+    tokio::time::pause();
     endpoint.hold_until(&[address], 3, Duration::from_secs(1), Some(address));
     endpoint.status_where(|status| status.quiesced == Some(3)).await;
     member.write_all(b"answer").await.unwrap();
@@ -503,6 +506,7 @@ async fn a_client_that_comes_while_a_route_is_held_meets_no_member_that_ends() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let address = listener.local_addr().unwrap();
     let endpoint = Endpoint::start(&[address], |_| {}).await;
+    tokio::time::pause();
     endpoint.pause(&[address], 3, Duration::from_secs(1));
     endpoint.status_where(|status| status.quiesced == Some(3)).await;
     let mut client = endpoint.connect().await;

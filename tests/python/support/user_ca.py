@@ -35,7 +35,8 @@ authorityKeyIdentifier=keyid
 class Certificate:
     """A folder with tls.key, tls.crt (with its chain below the root) and ca.crt. Without an issuer, it is a root."""
 
-    def __init__(self, folder, issuer=None, key=SEC1, extensions=CA, seconds=YEAR, subject=None):
+    def __init__(self, folder, issuer=None, key=SEC1, extensions=CA, seconds=YEAR, subject=None, age=60):
+        self.age = age  # seconds for which each certificate is backdated
         self.folder, self.issuer, self.extensions = folder, issuer, extensions
         # Repeated attributes, encoded as PrintableString.
         self.subject = subject or f"/C=DE/OU=platform/OU=data/CN={folder.name}"
@@ -57,7 +58,7 @@ class Certificate:
         signer = ("-selfsign", "-keyfile", "tls.key")
         if self.issuer:
             signer = ("-cert", self.issuer.folder / "tls.crt", "-keyfile", self.issuer.folder / "tls.key")
-        start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + offset)) for offset in (-60, seconds))
+        start, end = (time.strftime("%y%m%d%H%M%SZ", time.gmtime(time.time() + offset)) for offset in (-self.age, seconds))
         self.cert = self._openssl(
             "ca",
             "-batch",
