@@ -1,20 +1,17 @@
 //! Nothing that is not exactly what was stored opens.
-#![allow(clippy::unwrap_used, missing_docs)]
-
-mod support;
 
 use std::{
     fs,
     sync::{LazyLock, Mutex},
 };
 
+use crate::support::{Counted, about, database, id, in_folder, instance, key, stream};
 use cetcd_backup::{
     Error, Progress,
     seal::{CHUNK, HEADER, Opening, Sealing, TAG, Unsealable},
 };
 use cetcd_core::Entropy;
 use proptest::prelude::*;
-use support::{Counted, about, database, id, in_folder, instance, key, stream};
 
 fn seal(name: &str, plain: &[u8]) -> Vec<u8> {
     // Another name, another salt.

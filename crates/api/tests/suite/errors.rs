@@ -1,5 +1,4 @@
 //! Holds the errors against the public texts of the cloud.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use cetcd_api::{Code, Error, Language};
 

@@ -1,21 +1,16 @@
 //! Snapshots in buckets: MinIO on loopback, with faults on the way to it.
-#![allow(clippy::unwrap_used, missing_docs)]
-
-#[path = "support/s3.rs"]
-mod s3;
-#[path = "../../cluster/tests/support/skip.rs"]
-mod skip;
-mod support;
 
 use std::sync::Mutex;
 
+use crate::s3_server::{Fault, Server, Way, any, is_get, is_part, is_put};
+use crate::support::{about, database, files, id, instance, key, repository, stream};
 use cetcd_backup::{Error, Location, Progress, Repository, store};
 use cetcd_core::Entropy;
 use cetcd_etcd::testing::Database;
 use jiff::Timestamp;
-use s3::{Fault, Server, Way, any, is_get, is_part, is_put};
 use store::Credentials;
-use support::{about, database, files, id, instance, key, repository, stream};
+
+use crate::{s3_server as s3, support};
 
 fn credentials() -> Credentials {
     Credentials {

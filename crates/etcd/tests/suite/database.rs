@@ -1,5 +1,4 @@
 //! What a database holds is read from its pages as they go by.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use cetcd_etcd::{SnapshotBucket, SnapshotCheck, SnapshotInfo, testing::Database};
 

@@ -1,5 +1,4 @@
 //! What clients see of an endpoint, from the route file to the last byte.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use std::{
     net::SocketAddr,

@@ -1,8 +1,4 @@
 //! Asking members that really run. Needs binaries of etcd: `make versions`.
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, missing_docs)]
-
-mod support;
 
 use std::{
     fs,
@@ -11,6 +7,7 @@ use std::{
     time::Duration,
 };
 
+use crate::support::{Credentials, Member, addresses, newest, specs, versions};
 use cetcd_cluster::{ClientCredentials, ClusterAdmin, ClusterClient, ClusterReader, Target, client::Options};
 use cetcd_core::{
     EtcdVersion,
@@ -19,7 +16,6 @@ use cetcd_core::{
 use cetcd_etcd::Installer;
 use cetcd_pki::{Authority, LeafRequest};
 use rustix::process::Signal;
-use support::{Credentials, Member, addresses, newest, specs, versions};
 
 /// Slow machines may take long to answer; members here are either there or not.
 fn admin() -> ClusterClient {

@@ -1,5 +1,4 @@
 //! Bringing versions from an archive server.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use std::{
     collections::BTreeMap,

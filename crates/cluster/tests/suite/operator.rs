@@ -1,10 +1,4 @@
 //! Operations on clusters that really run. Needs binaries of etcd: `make versions`.
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, missing_docs)]
-
-#[path = "support/skip.rs"]
-mod skip;
-mod support;
 
 use std::{
     fs,
@@ -15,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::support::{Member, newest, specs, versions};
 use cetcd_cluster::{
     Alarm, AlarmKind, ClientCredentials, ClusterAdmin, ClusterClient, ClusterReader, Error, Login, Result, Target,
     client::Options,
@@ -27,7 +22,8 @@ use cetcd_core::{
 use cetcd_etcd::Installer;
 use etcd_client::{Certificate, Client, ConnectOptions, Identity, TlsOptions, Txn, TxnOp};
 use rustix::process::Signal;
-use support::{Member, newest, specs, versions};
+
+use crate::{skip, support};
 
 fn admin() -> ClusterClient {
     ClusterClient::new(Options { timeout: Duration::from_secs(5) })

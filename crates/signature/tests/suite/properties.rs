@@ -1,5 +1,4 @@
 //! What is signed is accepted, and nothing else is.
-#![allow(clippy::unwrap_used)]
 
 use cetcd_signature::{Hosts, KeyCache, tc3, v1};
 use proptest::prelude::*;

@@ -1,11 +1,5 @@
 //! Snapshots of members that really run. Needs binaries of etcd: `make versions`.
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, missing_docs)]
-
-#[path = "../../cluster/tests/support/mod.rs"]
-#[allow(dead_code, clippy::duration_suboptimal_units)]
-mod etcd;
-mod support;
 
 use std::{
     fs::{self, File},
@@ -15,6 +9,7 @@ use std::{
     time::{Duration, Instant},
 };
 
+use crate::support::{about, files, id, instance, key};
 use cetcd_backup::{
     Error, Location, Progress, Repository, RestoreTestOutcome, RestoreTestResult, RestoreTester, RestoreTool,
     RestoredMember, jobs::remove_leftovers, restore::DEFAULT_BUMP, store,
@@ -30,7 +25,8 @@ use etcd_client::{
     Certificate, Client, CompactionOptions, ConnectOptions, GetOptions, Identity, Permission, PutOptions, TlsOptions,
     WatchOptions,
 };
-use support::{about, files, id, instance, key};
+
+use crate::{etcd, support};
 
 const PASSWORD: &str = "correct horse battery staple";
 

@@ -1,17 +1,14 @@
 //! Snapshots in a folder: taken, listed, verified, brought back, removed.
-#![allow(clippy::unwrap_used, missing_docs)]
-
-mod support;
 
 use std::{fs, os::unix::fs::PermissionsExt};
 
+use crate::support::{about, database, files, id, in_folder, instance, key, stream};
 use bytes::Bytes;
 use cetcd_backup::{BackupKey, Error, Progress, RestoreTestOutcome, RestoreTestResult};
 use cetcd_cluster::SnapshotStream;
 use cetcd_core::InstanceId;
 use futures::StreamExt;
 use jiff::Timestamp;
-use support::{about, database, files, id, in_folder, instance, key, stream};
 
 #[tokio::test]
 async fn what_was_stored_comes_back_to_the_byte() {

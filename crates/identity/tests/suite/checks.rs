@@ -1,5 +1,4 @@
 //! Documents that load, but that cannot be saved because a part of them never matches.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use cetcd_identity::{Error, Inventory, KnownInstance, Policy, Trust};
 use serde_json::{Value, json};

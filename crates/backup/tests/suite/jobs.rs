@@ -1,11 +1,10 @@
 //! No process of a restore or a restore test outlives its instance, or the next start of what began it.
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use std::{
     fs,
-    os::unix::fs::PermissionsExt,
     path::Path,
+    process::Command,
     time::{Duration, Instant},
 };
 
@@ -23,8 +22,10 @@ case $3 in --help) exit;; esac
 echo $$ > "${0%/*}/pid"
 exec tail -F -- "$@"
 "#;
-    fs::write(&tool, script).unwrap();
-    fs::set_permissions(&tool, fs::Permissions::from_mode(0o700)).unwrap();
+    // Another process writes the program. If this one did, another test's child could inherit the open file (ETXTBSY).
+    let source = dir.join("script");
+    fs::write(&source, script).unwrap();
+    assert!(Command::new("install").arg(&source).arg(&tool).status().unwrap().success());
     Binaries { etcd: tool.clone(), etcdctl: None, etcdutl: Some(tool) }
 }
 
@@ -47,7 +48,6 @@ async fn begun<T>(dir: &Path, job: impl Future<Output = T>) -> impl Fn() -> bool
     move || fs::read_to_string(format!("/proc/{}/stat", pid.trim())).is_ok_and(|stat| !stat.contains(") Z "))
 }
 
-/// One test, since a script cannot be run while another thread's new process still has it open for writing.
 #[tokio::test]
 async fn a_tool_ends_with_its_instance_or_once_no_process_waits_for_it() {
     let (dir, elsewhere) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());

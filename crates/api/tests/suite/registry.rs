@@ -1,5 +1,4 @@
 //! Holds the declarations against `spec/actions.json`, field by field.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use std::collections::BTreeSet;
 
@@ -10,7 +9,7 @@ use cetcd_api::{
 use serde_json::{Map, Value, json};
 
 fn spec() -> Value {
-    serde_json::from_str(include_str!("../spec/actions.json")).unwrap()
+    serde_json::from_str(include_str!("../../spec/actions.json")).unwrap()
 }
 
 fn object(value: &Value) -> &Map<String, Value> {
@@ -139,7 +138,7 @@ const EXTENSION_STRUCTURES: [&str; 2] = ["RemainingAccess", "PolicyProblem"];
 
 #[test]
 fn cam_and_sts_are_declared_as_their_clients_know_them_as_far_as_they_go() {
-    let spec: Value = serde_json::from_str(include_str!("../spec/identity.json")).unwrap();
+    let spec: Value = serde_json::from_str(include_str!("../../spec/identity.json")).unwrap();
     let holds = |place: &str, spec: &Value, fields: &[FieldInfo], in_request: bool| {
         for field in fields {
             // Clients take a time for a text, and an answer's field as it comes.

@@ -1,5 +1,4 @@
 //! Requests made at random from the tables: valid ones mean the same in both forms, and none ever panics.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use cetcd_api::{
     Action, Code, FieldInfo, Format, Input, WireType, actions, decode, flatten, for_each_action, normalise,

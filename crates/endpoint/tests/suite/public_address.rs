@@ -1,6 +1,5 @@
 //! A route's second address: which clients are let in there, and that it rests and drains as the first one does.
 #![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use std::{
     net::{IpAddr, Ipv4Addr, SocketAddr},

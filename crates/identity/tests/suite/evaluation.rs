@@ -1,5 +1,4 @@
 //! Policies against requests: by example, and against a plain reading of the rules.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use std::sync::Arc;
 

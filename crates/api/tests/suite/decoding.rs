@@ -1,5 +1,4 @@
 //! What decoding takes and what it refuses, and with which words.
-#![allow(clippy::unwrap_used, missing_docs)]
 
 use cetcd_api::actions::{
     CreateEtcdInstance, CreateEtcdSnapshot, DescribeEtcdInstances, DescribeEtcdRegions, DescribeEtcdTasks,

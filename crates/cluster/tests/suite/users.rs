@@ -1,9 +1,6 @@
 //! Users and roles of clusters that really run. Needs binaries of etcd: `make versions`.
-#![cfg(target_os = "linux")]
-#![allow(clippy::unwrap_used, missing_docs)]
 
-mod support;
-
+use crate::support::{Member, versions};
 use cetcd_cluster::{
     ClusterAdmin, ClusterClient, ClusterReader, DataWriter, Error, Login,
     client::Options,
@@ -11,7 +8,6 @@ use cetcd_cluster::{
 };
 use cetcd_core::EtcdVersion;
 use cetcd_etcd::Installer;
-use support::{Member, versions};
 
 const ALL: Part = Part { offset: 0, limit: 100 };
 

@@ -1,0 +1,7 @@
+//! The crate's integration tests, in one program to save build time.
+#![allow(clippy::unwrap_used, missing_docs)]
+
+mod decoding;
+mod errors;
+mod generated;
+mod registry;

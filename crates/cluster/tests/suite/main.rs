@@ -1,0 +1,12 @@
+//! The crate's integration tests, in one program to save build time.
+#![cfg(target_os = "linux")]
+#![allow(clippy::unwrap_used, missing_docs)]
+
+#[path = "../support/skip.rs"]
+mod skip;
+#[path = "../support/mod.rs"]
+mod support;
+
+mod live;
+mod operator;
+mod users;

@@ -1,0 +1,5 @@
+//! The crate's integration tests, in one program to save build time.
+#![allow(clippy::unwrap_used, missing_docs)]
+
+mod properties;
+mod vectors;
