@@ -1,9 +1,15 @@
 # Each target runs a script in scripts/. `make` lists the targets.
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
-.PHONY: help up down check test e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist install-test docs
+.PHONY: help up down check test test-all e2e e2e-remote night e2e-kubernetes kubernetes-up kubernetes-down image kubernetes lint bench scale recovery sim versions console pictures dist install-test docs
 # One thing at a time: each target uses all cores by itself.
 .NOTPARALLEL:
+# These come only from the command line, so that a variable in the environment cannot narrow a test run.
+CRATE :=
+SUITE :=
+ARGS :=
+AREA :=
+FORM :=
 
 help:  ## list the targets
 	@echo 'cetcd: a managed etcd service that you run yourself'
@@ -21,17 +27,20 @@ down:  ## delete the clusters, stop the service and remove its data
 check: lint  ## run the linters and the fast tests; do this before each commit
 	@scripts/test --fast
 
-test:  ## run the Rust tests, then the short client tests (tests/README.md lists what this leaves out)
-	@scripts/test
+test:  ## run the first tier of tests (CRATE=core or SUITE=life: only that one; ARGS goes to the test runner)
+	@scripts/test $(if $(CRATE),--crate '$(CRATE)' $(ARGS),$(if $(SUITE),--suite '$(SUITE)' $(ARGS)))
 
-e2e:  ## run the long client tests
-	@scripts/test --e2e
+test-all:  ## run both tiers, which takes hours (AREA=migration: one area of tests/areas.txt; FORM=short|long|agent)
+	@scripts/test --all '$(AREA)' '$(FORM)'
 
-e2e-remote:  ## run the client tests with members under an agent
-	@scripts/test --remote
+e2e:  ## the same as test-all FORM=long
+	@scripts/test --all '' long
+
+e2e-remote:  ## the same as test-all FORM=agent
+	@scripts/test --all '' agent
 
 night:  ## inject eight faults, and check how the console and the CLI report them
-	@bash -c '. scripts/lib.sh && need_cargo && build_server' && tests/run -m night -s
+	@scripts/test --suite night -s
 
 e2e-kubernetes:  ## test members as pods, node failures and the chart on a local three-node Kubernetes (needs root)
 	@scripts/e2e-kubernetes

@@ -15,9 +15,10 @@ test stores_a_key ... ok
 SKIPPED watches_a_key: needs etcd; run `make versions`
 test watches_a_key ... ok
 test tests::acts_as_an_endpoint ... ignored, no test: the endpoint process of the other tests
+test walks_every_state ... ignored, second tier
 test forgotten ... ignored
 
-test result: ok. 2 passed; 0 failed; 2 ignored; 0 measured; 0 filtered out; finished in 0.01s
+test result: ok. 2 passed; 0 failed; 3 ignored; 0 measured; 0 filtered out; finished in 0.01s
 """
 
 

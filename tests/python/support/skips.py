@@ -11,6 +11,8 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 
 ALLOWED = Path(__file__).resolve().parents[2] / "allowed-skips.txt"
+# The reason of the Rust tests that the area `simulation` runs. They are deselected, not skipped.
+SECOND_TIER = "second tier"
 
 
 def objection(test, reason):
@@ -32,6 +34,7 @@ def count_cargo_results(log):
     at_run_time = re.findall(r"^SKIPPED (.+?): (.*)$", log, re.MULTILINE)
     counts["passed"] -= len(at_run_time)
     ignored = re.findall(r"^test (.+?) \.\.\. ignored(?:, (.*))?$", log, re.MULTILINE)
+    ignored = [(test, reason) for test, reason in ignored if reason != SECOND_TIER]
     for test, reason in at_run_time + ignored:
         error = objection(test, reason)
         counts["failed" if error else "skipped"] += 1
