@@ -11,6 +11,20 @@ export default defineConfig({
     assetsInlineLimit: 0,
     modulePreload: { polyfill: false },
     reportCompressedSize: false,
+    // The build is committed, so a small change should touch few files.
+    rolldownOptions: {
+      output: {
+        entryFileNames: 'assets/[name].js',
+        chunkFileNames: 'assets/[name].js',
+        assetFileNames: 'assets/[name][extname]',
+        codeSplitting: {
+          groups: [
+            { name: 'libraries', test: /node_modules.*\.[cm]?js$/ },
+            { name: 'texts', test: /src\/i18n\/(en|zh)\// },
+          ],
+        },
+      },
+    },
   },
   server: {
     // `npm run dev` beside a server that `make up` started: its API and schema, this source.

@@ -1,5 +1,6 @@
 // Packs what Vite built for the binary: node scripts/pack.mjs DIST ASSETS SOURCES_HASH
 // Each file is kept in two codings, the smallest that each can be, so that building the binary compresses nothing.
+import { createHash } from 'node:crypto'
 import { mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, extname, join, relative, sep } from 'node:path'
 import { brotliCompressSync, brotliDecompressSync, constants, gunzipSync, gzipSync } from 'node:zlib'
@@ -20,7 +21,7 @@ const files = readdirSync(dist, { recursive: true, withFileTypes: true })
   .sort()
 
 const rows = []
-const sizes = {}
+let total = 0
 const written = new Set(['files.rs', 'sources.sha256'])
 for (const name of files) {
   const type = TYPES[extname(name)]
@@ -38,10 +39,11 @@ for (const name of files) {
   writeFileSync(`${place}.br`, brotli)
   writeFileSync(`${place}.gz`, gzip)
   written.add(`${name}.br`).add(`${name}.gz`)
-  sizes[name] = brotli.length
+  total += brotli.length
   rows.push(`    File {
         path: "/${name}",
         content_type: "${type}",
+        etag: r#"W/"${createHash('sha256').update(plain).digest('hex').slice(0, 32)}""#,
         brotli: include_bytes!("${name}.br"),
         gzip: include_bytes!("${name}.gz"),
     },
@@ -63,8 +65,4 @@ for (const entry of readdirSync(assets, { recursive: true, withFileTypes: true }
   if (entry.isFile() && !written.has(relative(assets, place).split(sep).join('/'))) rmSync(place)
 }
 
-// What a first visit loads: the page, and what it names itself.
-const page = readFileSync(join(dist, 'index.html'), 'utf8')
-const first = files.filter((name) => name === 'index.html' || page.includes(`/${name}`))
-const total = (names) => (names.reduce((sum, name) => sum + sizes[name], 0) / 1024).toFixed(0)
-console.log(`${files.length} files, ${total(files)} KiB by brotli; a first visit loads ${total(first)} KiB`)
+console.log(`${files.length} files, ${(total / 1024).toFixed(0)} KiB by brotli`)

@@ -36,15 +36,6 @@ subscribe(() => {
   void router.invalidate()
 })
 
-// A server that was replaced has other files: load the page anew, once.
-window.addEventListener('vite:preloadError', (event) => {
-  const last = Number(sessionStorage.getItem('cetcd.reloaded') ?? 0)
-  if (Date.now() - last < 10_000) return
-  event.preventDefault()
-  sessionStorage.setItem('cetcd.reloaded', String(Date.now()))
-  location.reload()
-})
-
 void joinTabs(BASE).then(() =>
   createRoot(document.getElementById('root')!).render(
     <StrictMode>

@@ -1,10 +1,9 @@
-// Every view has an address. The views behind the list are loaded when they are first opened.
+// Every view has an address. Do not load views lazily: after an upgrade, an open page would mix the files of two versions.
 
 import {
   createRootRoute,
   createRoute,
   createRouter,
-  lazyRouteComponent,
   Outlet,
   redirect,
 } from '@tanstack/react-router'
@@ -13,6 +12,23 @@ import type { ListSearch } from './pages/match'
 import { RANGES } from './pages/instance/ranges'
 import { InstancesPage } from './pages/InstancesPage'
 import { SignInPage } from './pages/SignInPage'
+import { AuditPage } from './pages/AuditPage'
+import { ConnectPage } from './pages/connect/ConnectPage'
+import { CreatePage } from './pages/create/CreatePage'
+import { ExplorerPage } from './pages/explorer/ExplorerPage'
+import { Access } from './pages/instance/Access'
+import { Configuration } from './pages/instance/Configuration'
+import { Events } from './pages/instance/Events'
+import { InstancePage } from './pages/instance/InstancePage'
+import { InstanceTasks } from './pages/instance/InstanceTasks'
+import { Keys } from './pages/instance/Keys'
+import { Logs } from './pages/instance/Logs'
+import { Metrics } from './pages/instance/Metrics'
+import { Overview } from './pages/instance/Overview'
+import { Snapshots } from './pages/instance/Snapshots'
+import { Space } from './pages/instance/Space'
+import { TasksPage } from './pages/TasksPage'
+import { UsersPage } from './pages/users/UsersPage'
 import { currentSession } from './session'
 import { Broken, NotFound } from './ui/Broken'
 import { Shell } from './ui/Shell'
@@ -61,32 +77,32 @@ const instances = createRoute({
 const create = createRoute({
   getParentRoute: () => shell,
   path: '/instances/new',
-  component: lazyRouteComponent(() => import('./pages/create/CreatePage'), 'CreatePage'),
+  component: CreatePage,
   validateSearch: (search): { step?: number } => (Number.isInteger(search['step']) ? { step: Number(search['step']) } : {}),
 })
 
 const instance = createRoute({
   getParentRoute: () => shell,
   path: '/instances/$id',
-  component: lazyRouteComponent(() => import('./pages/instance/InstancePage'), 'InstancePage'),
+  component: InstancePage,
 })
 
 const overview = createRoute({
   getParentRoute: () => instance,
   path: '/',
-  component: lazyRouteComponent(() => import('./pages/instance/Overview'), 'Overview'),
+  component: Overview,
 })
 
 const connect = createRoute({
   getParentRoute: () => instance,
   path: 'connect',
-  component: lazyRouteComponent(() => import('./pages/connect/ConnectPage'), 'ConnectPage'),
+  component: ConnectPage,
 })
 
 const metrics = createRoute({
   getParentRoute: () => instance,
   path: 'metrics',
-  component: lazyRouteComponent(() => import('./pages/instance/Metrics'), 'Metrics'),
+  component: Metrics,
   validateSearch: (search): { range?: string } => {
     const range = RANGES.find(({ name }) => name === search['range'])?.name
     return range ? { range } : {}
@@ -96,25 +112,25 @@ const metrics = createRoute({
 const configuration = createRoute({
   getParentRoute: () => instance,
   path: 'configuration',
-  component: lazyRouteComponent(() => import('./pages/instance/Configuration'), 'Configuration'),
+  component: Configuration,
 })
 
 const access = createRoute({
   getParentRoute: () => instance,
   path: 'access',
-  component: lazyRouteComponent(() => import('./pages/instance/Access'), 'Access'),
+  component: Access,
 })
 
 const space = createRoute({
   getParentRoute: () => instance,
   path: 'space',
-  component: lazyRouteComponent(() => import('./pages/instance/Space'), 'Space'),
+  component: Space,
 })
 
 const keys = createRoute({
   getParentRoute: () => instance,
   path: 'keys',
-  component: lazyRouteComponent(() => import('./pages/instance/Keys'), 'Keys'),
+  component: Keys,
   validateSearch: (search): { prefix?: string; key?: string } => {
     const text = (name: string) => (typeof search[name] === 'string' && search[name] ? { [name]: search[name] } : {})
     return { ...text('prefix'), ...text('key') }
@@ -124,7 +140,7 @@ const keys = createRoute({
 const events = createRoute({
   getParentRoute: () => instance,
   path: 'events',
-  component: lazyRouteComponent(() => import('./pages/instance/Events'), 'Events'),
+  component: Events,
   validateSearch: (search): { level?: string } =>
     typeof search['level'] === 'string' && search['level'] ? { level: search['level'] } : {},
 })
@@ -132,31 +148,31 @@ const events = createRoute({
 const logs = createRoute({
   getParentRoute: () => instance,
   path: 'logs',
-  component: lazyRouteComponent(() => import('./pages/instance/Logs'), 'Logs'),
+  component: Logs,
 })
 
 const snapshots = createRoute({
   getParentRoute: () => instance,
   path: 'snapshots',
-  component: lazyRouteComponent(() => import('./pages/instance/Snapshots'), 'Snapshots'),
+  component: Snapshots,
 })
 
 const instanceTasks = createRoute({
   getParentRoute: () => instance,
   path: 'tasks',
-  component: lazyRouteComponent(() => import('./pages/instance/InstanceTasks'), 'InstanceTasks'),
+  component: InstanceTasks,
 })
 
 const tasks = createRoute({
   getParentRoute: () => shell,
   path: '/tasks',
-  component: lazyRouteComponent(() => import('./pages/TasksPage'), 'TasksPage'),
+  component: TasksPage,
 })
 
 const audit = createRoute({
   getParentRoute: () => shell,
   path: '/audit',
-  component: lazyRouteComponent(() => import('./pages/AuditPage'), 'AuditPage'),
+  component: AuditPage,
   validateSearch: (search): { instance?: string } =>
     typeof search['instance'] === 'string' && search['instance'] ? { instance: search['instance'] } : {},
 })
@@ -164,19 +180,19 @@ const audit = createRoute({
 const users = createRoute({
   getParentRoute: () => shell,
   path: '/users',
-  component: lazyRouteComponent(() => import('./pages/users/UsersPage'), 'UsersPage'),
+  component: UsersPage,
 })
 
 const explorer = createRoute({
   getParentRoute: () => shell,
   path: '/explorer',
-  component: lazyRouteComponent(() => import('./pages/explorer/ExplorerPage'), 'ExplorerPage'),
+  component: ExplorerPage,
 })
 
 const explorerAction = createRoute({
   getParentRoute: () => shell,
   path: '/explorer/$action',
-  component: lazyRouteComponent(() => import('./pages/explorer/ExplorerPage'), 'ExplorerPage'),
+  component: ExplorerPage,
 })
 
 const tree = root.addChildren([

@@ -14,8 +14,8 @@ use std::sync::OnceLock;
 use bytes::Bytes;
 use flate2::read::GzDecoder;
 use http::header::{
-    ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, REFERRER_POLICY,
-    VARY, X_CONTENT_TYPE_OPTIONS,
+    ACCEPT, AUTHORIZATION, CACHE_CONTROL, CONTENT_ENCODING, CONTENT_SECURITY_POLICY, CONTENT_TYPE, ETAG, IF_NONE_MATCH,
+    REFERRER_POLICY, VARY, X_CONTENT_TYPE_OPTIONS,
 };
 use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri, header::HeaderName};
 use http_body_util::Full;
@@ -28,6 +28,8 @@ struct File {
     /// Its path, with the leading slash.
     path: &'static str,
     content_type: &'static str,
+    /// A weak entity tag, because all encodings share it.
+    etag: &'static str,
     brotli: &'static [u8],
     gzip: &'static [u8],
 }
@@ -36,8 +38,8 @@ struct File {
 const PAGE: &str = "/index.html";
 /// The API's JSON schema, which the page's forms and its API explorer are made from.
 const SCHEMA: &str = "/schema.json";
-/// Files whose names change with their contents.
-const HASHED: &str = "/assets/";
+/// The folder of scripts and styles.
+const ASSETS: &str = "/assets/";
 
 /// Nothing but our own files, no other origin, no inline script or style, in no other page's frame.
 const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self' data:; \
@@ -70,7 +72,7 @@ pub(crate) fn answer(method: &Method, uri: &Uri, headers: &HeaderMap, at: &str) 
     if let Some(file) = find(path) {
         return Some(serve(file, headers));
     }
-    if path.starts_with(HASHED) {
+    if path.starts_with(ASSETS) {
         // A page that was open while the server was replaced asks for files that are gone: it must see that.
         return Some(not_found());
     }
@@ -94,11 +96,7 @@ pub(crate) fn is_for_the_api(uri: &Uri, headers: &HeaderMap) -> bool {
 }
 
 fn accepts_html(headers: &HeaderMap) -> bool {
-    headers
-        .get_all(ACCEPT)
-        .iter()
-        .filter_map(|value| value.to_str().ok())
-        .flat_map(|value| value.split(','))
+    list(headers, ACCEPT)
         .any(|range| range.split(';').next().unwrap_or_default().trim().eq_ignore_ascii_case("text/html"))
 }
 
@@ -107,14 +105,35 @@ fn find(path: &str) -> Option<&'static File> {
 }
 
 fn serve(file: &'static File, asked: &HeaderMap) -> Response<Full<Bytes>> {
-    let caching = if file.path.starts_with(HASHED) { "public, max-age=31536000, immutable" } else { "no-cache" };
-    if accepts(asked, "br") {
-        respond(Bytes::from_static(file.brotli), file.content_type, Some("br"), caching)
+    let mut response = if is_cached(file, asked) {
+        let mut response = respond(Bytes::new(), file.content_type, None, "no-cache");
+        *response.status_mut() = StatusCode::NOT_MODIFIED;
+        response
+    } else if accepts(asked, "br") {
+        respond(Bytes::from_static(file.brotli), file.content_type, Some("br"), "no-cache")
     } else if accepts(asked, "gzip") {
-        respond(Bytes::from_static(file.gzip), file.content_type, Some("gzip"), caching)
+        respond(Bytes::from_static(file.gzip), file.content_type, Some("gzip"), "no-cache")
     } else {
-        respond(Bytes::from(plain(file.gzip)), file.content_type, None, caching)
-    }
+        respond(Bytes::from(plain(file.gzip)), file.content_type, None, "no-cache")
+    };
+    response.headers_mut().insert(ETAG, HeaderValue::from_static(file.etag));
+    response
+}
+
+/// Whether `If-None-Match` names this version of the file, by the weak comparison of RFC 9110.
+fn is_cached(file: &File, asked: &HeaderMap) -> bool {
+    list(asked, IF_NONE_MATCH)
+        .any(|tag| tag == "*" || tag.trim_start_matches("W/") == file.etag.trim_start_matches("W/"))
+}
+
+/// The elements of a comma-separated header.
+fn list(headers: &HeaderMap, name: HeaderName) -> impl Iterator<Item = &str> {
+    headers
+        .get_all(name)
+        .into_iter()
+        .filter_map(|value| value.to_str().ok())
+        .flat_map(|value| value.split(','))
+        .map(str::trim)
 }
 
 fn plain(zipped: &[u8]) -> Vec<u8> {
@@ -225,11 +244,23 @@ mod tests {
     }
 
     #[test]
-    fn hashed_files_are_cached_for_ever_and_one_that_is_gone_is_not_there() {
-        let hashed = files::FILES.iter().find(|file| file.path.starts_with(HASHED)).unwrap();
-        let response = ask(Method::GET, hashed.path, &[("accept-encoding", "gzip, deflate, br")]).unwrap();
-        assert_eq!(response.headers()["cache-control"], "public, max-age=31536000, immutable");
+    fn files_are_revalidated_by_etag() {
+        let (path, other) = ("/assets/index.js", find("/assets/index.css").unwrap().etag);
+        let etag = find(path).unwrap().etag;
+        let response = ask(Method::GET, path, &[("accept-encoding", "gzip, deflate, br")]).unwrap();
         assert_eq!(response.headers()["content-encoding"], "br");
+        let both: &str = format!("{other}, {etag}").leak();
+        for (cached, status) in [(etag, 304), (&etag[2..], 304), (both, 304), ("*", 304), (other, 200), ("", 200)] {
+            let response = ask(Method::GET, path, &[("if-none-match", cached)]).unwrap();
+            assert_eq!(response.status(), status, "{cached}");
+            assert_eq!(response.headers()["cache-control"], "no-cache");
+            assert_eq!(response.headers()["etag"], etag);
+            assert_eq!(hyper::body::Body::is_end_stream(response.body()), status == 304);
+        }
+    }
+
+    #[test]
+    fn a_file_of_another_version_is_not_found() {
         let gone = ask(Method::GET, "/assets/index-00000000.js", &[]).unwrap();
         assert_eq!(gone.status(), StatusCode::NOT_FOUND);
         assert_eq!(gone.headers()["cache-control"], "no-store");
