@@ -354,6 +354,8 @@ pub struct ActionInfo {
     pub class: Class,
     /// What it is done to.
     pub target: Target,
+    /// The states of an instance in which it is allowed.
+    pub states: crate::States,
     /// The effects that take the permissions of other actions.
     pub effects: &'static [DeclaredEffect],
     /// What it does.

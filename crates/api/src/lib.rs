@@ -31,6 +31,7 @@ mod record;
 mod redact;
 mod registry;
 mod schema;
+mod states;
 pub mod structures;
 pub mod values;
 
@@ -47,6 +48,7 @@ pub use record::{Field, Record, RequestOf};
 pub use redact::redacted;
 pub use registry::{actions, find, structures};
 pub use schema::{schema, schema_of_all};
+pub use states::{Case, State, States};
 
 /// The name of the service for etcd instances, as in a credential scope. [`Product`] has the others.
 pub const SERVICE: &str = "cetcd";

@@ -91,9 +91,20 @@ macro_rules! structure {
     };
 }
 
+/// Builds [`States`](crate::States) from one of its constants. `except` removes states, and each `and` adds some, for all
+/// requests or only `if` a [`Case`](crate::Case) applies.
+macro_rules! states {
+    () => { $crate::States::NONE };
+    ($base:ident $(except [$($removed:ident),+])? $(and [$($added:ident),+] $(if $case:ident)?)*) => {
+        $crate::States::$base
+            $(.except(&[$($crate::State::$removed),+]))?
+            $(.and(&[$($crate::State::$added),+], &[$($crate::Case::$case)?]))*
+    };
+}
+
 /// Declares an action: its key type, request, response and table. `changes` or `reads` says which it does, `access` its
 /// [`Class`](crate::Class) and [`Target`](crate::Target); its [`Product`](crate::Product) is `Cetcd` unless it says another.
-/// `effects` lists each [`Effect`](crate::Effect) with the parameters that can cause it.
+/// `effects` lists each [`Effect`](crate::Effect) with the parameters that can cause it. `states` has the syntax of `states!`.
 macro_rules! action {
     (@product) => { $crate::Product::Cetcd };
     (@product $product:ident) => { $crate::Product::$product };
@@ -104,6 +115,7 @@ macro_rules! action {
         $effect:ident $name:ident in $group:literal {
             $(product: $product:ident,)?
             access: $class:ident on $target:ident $(($parameter:literal))?,
+            $(states: $base:ident $(except $removed:tt)? $(and $added:tt $(if $case:ident)?)*,)?
             $(effects: [$($caused:ident $(by [$($cause:literal),+ $(,)?])?),+ $(,)?],)?
             $(aliases: [$($alias:literal),+],)?
             $(extension: $extension:literal,)?
@@ -139,6 +151,7 @@ macro_rules! action {
                 product: action!(@product $($product)?),
                 class: $crate::Class::$class,
                 target: $crate::Target::$target $(($parameter))?,
+                states: states!($($base $(except $removed)? $(and $added $(if $case)?)*)?),
                 effects: &[$($(
                     $crate::DeclaredEffect { effect: $crate::Effect::$caused, parameters: &[$($($cause),+)?] }
                 ),+)?],

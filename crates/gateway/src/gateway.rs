@@ -341,6 +341,7 @@ impl<S: Dispatch> Gateway<S> {
             Access::of(action, inner.credentials.rights(pair, source_ip), pair.session.as_ref())?
         };
         let context = Context {
+            action: None,
             request_id,
             account: Arc::clone(&pair.account),
             user: Arc::clone(&pair.user),

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use cetcd_api::Language;
+use cetcd_api::{ActionInfo, Language};
 use cetcd_core::reason::Reason;
 use jiff::Timestamp;
 use uuid::Uuid;
@@ -13,6 +13,8 @@ use crate::{Access, Service};
 /// Who asks, for which region, when. Cheap to clone.
 #[derive(Debug, Clone)]
 pub struct Context {
+    /// The action whose handler is running. The service sets it, so callers pass `None`.
+    pub action: Option<&'static ActionInfo>,
     /// What the answer carries as `RequestId`.
     pub request_id: Uuid,
     /// The account that owns what the request makes and sees.
@@ -49,6 +51,7 @@ impl Service {
         let mut random = [0; 16];
         self.entropy.fill(&mut random);
         Context {
+            action: None,
             request_id: uuid::Builder::from_random_bytes(random).into_uuid(),
             account: account.into(),
             user: account.into(),

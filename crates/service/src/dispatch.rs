@@ -22,7 +22,7 @@ pub trait Handler<A: Action>: Send + Sync {
 
 /// Calls a [`Handler`] from another crate without compiling the handler again.
 pub trait BoxedHandler<A: Action> {
-    /// Same as [`Handler::handle`].
+    /// Checks the instance's state, then calls [`Handler::handle`].
     fn handle_boxed<'a>(
         &'a self,
         context: &'a Context,
@@ -30,10 +30,10 @@ pub trait BoxedHandler<A: Action> {
     ) -> BoxFuture<'a, Result<A::Response, Error>>;
 }
 
-/// Refuses a request that does not apply to the kind of instance that it names.
+/// Refuses a request that the state of its instance does not allow.
 pub trait Screen {
     /// Runs after authorization and before the handler.
-    fn screen(&self, context: &Context, action: &ActionInfo, request: &impl Serialize) -> Result<(), Error>;
+    fn screen(&self, context: &Context, request: &impl Serialize) -> Result<(), Error>;
 }
 
 /// What became of a request that reached its action.
@@ -103,9 +103,10 @@ async fn run<A: Action, S: Handler<A> + Screen>(
         Ok(decoded) => decoded,
         Err(error) => return Outcome::failed(error),
     };
+    let context = &Context { action: Some(A::INFO), ..context.clone() };
     let parameters = audit::is_recorded(A::INFO).then(|| cetcd_api::redacted(A::INFO.request, &request));
     let admitted = authorize::admit(context, &request).and_then(|()| admit());
-    let result = match admitted.and_then(|()| service.screen(context, A::INFO, &request)) {
+    let result = match admitted.and_then(|()| service.screen(context, &request)) {
         Ok(()) if is_dry_run => Err(dry_run::check(service.handle(context, request)).await.as_listed(A::INFO)),
         Ok(()) => service.handle(context, request).await.map_err(|error| error.as_listed(A::INFO)),
         Err(error) => Err(error),
@@ -151,7 +152,7 @@ macro_rules! dispatch_all {
                 context: &'a Context,
                 request: <actions::$action as Action>::Request,
             ) -> BoxFuture<'a, Result<<actions::$action as Action>::Response, Error>> {
-                Box::pin(Handler::<actions::$action>::handle(self, context, request))
+                Box::pin(self.perform::<actions::$action>(context, request))
             }
         })*
     };

@@ -1,7 +1,7 @@
 //! What each action of the API does, who may call it, and the record of who did.
 //!
 //! ```text
-//!   dispatch ──► decode ──► authorize ──► handler
+//!   dispatch ──► decode ──► authorize ──► check the state ──► handler
 //!     reads     View (in memory, no I/O) ──► response
 //!     changes   read the store ──► check ──► one transaction with preconditions ──► wait for the View ──► response
 //! ```
@@ -24,6 +24,7 @@ mod handlers;
 mod host_routes;
 mod member_logs;
 mod service;
+mod states;
 #[cfg(test)]
 mod tests;
 mod tickets;

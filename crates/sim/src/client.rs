@@ -376,6 +376,7 @@ impl Client {
         Service: BoxedHandler<A>,
     {
         let context = Context {
+            action: None,
             request_id: uuid::Uuid::nil(),
             account: ROOT_ACCOUNT.into(),
             user: ROOT_ACCOUNT.into(),

@@ -10,6 +10,10 @@ action! {
     /// Changes the attributes of an instance. Omitted parameters are not changed.
     changes ModifyEtcdAttribute in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: SETTINGS
+            and [External, Migrating, Finishing] if LabelsOnly
+            and [Busy, Waking, Restoring] if ResolvesTask
+            and [Hibernating, Hibernated] if HibernationOpen,
         effects: [SETS_ROOT_PASSWORD by ["Password"], SCHEDULES_BACKUP_DELETION by ["EnableDeleteCos"]],
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
         request: ModifyEtcdAttributeRequest {
@@ -42,6 +46,7 @@ action! {
     /// can then read and write every key. Users and roles are kept.
     changes DisableEtcdAuth in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: CHANGE,
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
@@ -59,6 +64,7 @@ action! {
     /// Changes the configuration of an instance. Omitted parameters are not changed.
     changes ModifyEtcdConfiguration in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: SETTINGS and [Deleting] if RecordsOnly and [Busy] if ResolvesTask,
         effects: [
             SCHEDULES_EXPIRY by ["ChargeType", "PrepaidConfig"],
             SETS_GRAFANA_PASSWORD by ["MonitorSettings.PrometheusCreationParam"],
@@ -97,6 +103,7 @@ action! {
     /// are not changed. If a change requires it, the members get a rolling restart.
     changes ModifyEtcdSettings in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: SETTINGS and [Busy] if ResolvesTask,
         effects: [ENABLES_UPGRADES by ["AutoUpgrade"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterParam, OperationDenied, ResourceNotFound],
@@ -149,6 +156,7 @@ action! {
     /// members that have not been updated yet.
     reads DescribeEtcdConfiguration in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS except [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdConfigurationRequest {
@@ -210,6 +218,7 @@ action! {
     /// Turns on deletion protection. The instance cannot be deleted while protection is on.
     changes EnableEtcdInstanceDeletionProtection in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS except [Releasing, Deleting],
         aliases: ["EnableETCDInstanceDeletionProtection"],
         errors: [ResourceNotFound, UnsupportedOperation],
         request: EnableEtcdInstanceDeletionProtectionRequest {
@@ -226,6 +235,7 @@ action! {
     /// Turns off deletion protection.
     changes DisableEtcdInstanceDeletionProtection in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: RECORDS,
         aliases: ["DisableETCDInstanceDeletionProtection"],
         errors: [ResourceNotFound, UnsupportedOperation],
         request: DisableEtcdInstanceDeletionProtectionRequest {
@@ -243,6 +253,7 @@ action! {
     /// from now if it has expired. cetcd records the renewal but collects no payment.
     changes RenewEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS except [External, Migrating, Finishing],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: RenewEtcdInstanceRequest {
@@ -264,6 +275,7 @@ action! {
     /// Returns the billing mode of an instance and the end of its prepaid period.
     reads DescribeEtcdCharge in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS except [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdChargeRequest {

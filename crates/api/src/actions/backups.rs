@@ -9,6 +9,7 @@ action! {
     /// instance that still has backups.
     reads DescribeEtcdBackups in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterValue, ResourceNotFound],
         request: DescribeEtcdBackupsRequest {
@@ -67,6 +68,7 @@ action! {
     /// snapshots exist after the store was recovered from a copy. Nothing is deleted.
     changes ScanEtcdBackups in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceInUse, ResourceNotFound, ResourceUnavailable],
         request: ScanEtcdBackupsRequest {
@@ -96,6 +98,7 @@ action! {
     /// Restores that have already started continue.
     changes ShareEtcdSnapshot in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: RECORDS,
         effects: [SHARES_DATA by ["AccountIds"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
@@ -118,6 +121,7 @@ action! {
     /// returns.
     changes DeleteEtcdSnapshot in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DeleteEtcdSnapshotRequest {
@@ -138,6 +142,7 @@ action! {
     /// Deletes a backup policy. Its snapshots are kept until you delete them.
     changes DeleteEtcdSnapshotPolicy in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: RECORDS except [Deleting],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DeleteEtcdSnapshotPolicyRequest {
@@ -157,6 +162,7 @@ action! {
     /// test. Omitted parameters are not changed.
     changes ModifyEtcdSnapshotRetention in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS except [Deleting],
         effects: [SHORTENS_RETENTION by ["KeepHourly", "KeepDaily", "KeepWeekly"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
@@ -186,6 +192,9 @@ action! {
     /// etcd version supports it, the revision is raised far above the previous one so that watchers notice the restore.
     changes RestoreEtcdSnapshot in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: OPERATION and [Busy, Waking, Restoring, Halted]
+            and [External, Migrating, Finishing, Releasing, Deleting, Expired, Paused, Hibernating, Hibernated] if NewInstance
+            and [Hibernating, Hibernated] if HibernationOpen,
         effects: [
             COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"], CHOOSES_CA by ["NewInstance.ClientCa"],
         ],
@@ -220,6 +229,7 @@ action! {
     /// temporary etcd member and verified.
     changes VerifyEtcdSnapshot in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: VerifyEtcdSnapshotRequest {

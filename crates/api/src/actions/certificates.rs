@@ -8,6 +8,7 @@ action! {
     /// certificate, and RotateEtcdCredentials invalidates all of them.
     changes IssueEtcdCertificate in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: RECORDS except [External, Deleting],
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound],
@@ -38,6 +39,7 @@ action! {
     /// instance's client CA.
     reads DescribeEtcdCertificates in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS except [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdCertificatesRequest {
@@ -66,6 +68,7 @@ action! {
     /// works while the instance is paused.
     changes RevokeEtcdCertificate in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: RECORDS except [External, Releasing, Deleting] and [Releasing, Deleting] if Unchanged,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: RevokeEtcdCertificateRequest {

@@ -7,6 +7,7 @@ action! {
     /// ListUsers.
     reads DescribeEtcdUsers in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: MEMBERS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable],
         request: DescribeEtcdUsersRequest {
@@ -34,6 +35,7 @@ action! {
     /// Lists the etcd roles of an instance with their permissions, sorted by name.
     reads DescribeEtcdRoles in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: MEMBERS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable],
         request: DescribeEtcdRolesRequest {
@@ -60,6 +62,7 @@ action! {
     /// ModifyEtcdAttribute.
     changes SetEtcdUser in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: MEMBERS except [External, Migrating, Finishing],
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
@@ -84,6 +87,7 @@ action! {
     /// Creates an etcd role or replaces its permissions. The root role has full access and cannot be changed.
     changes SetEtcdRole in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: MEMBERS except [External, Migrating, Finishing],
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
@@ -109,6 +113,7 @@ action! {
     /// access while authentication is off, and identify any later user with the same name.
     changes DeleteEtcdUser in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: MEMBERS except [External, Migrating, Finishing],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: DeleteEtcdUserRequest {
@@ -131,6 +136,7 @@ action! {
     /// Deletes an etcd role and revokes it from its users. Succeeds if the role does not exist.
     changes DeleteEtcdRole in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: MEMBERS except [External, Migrating, Finishing],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: DeleteEtcdRoleRequest {

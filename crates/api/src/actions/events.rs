@@ -7,6 +7,7 @@ action! {
     /// the last 500 are kept, in addition to task and backup events.
     reads DescribeEtcdEvents in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterValue, ResourceNotFound],
         request: DescribeEtcdEventsRequest {

@@ -52,6 +52,7 @@ action! {
     /// that stay the same. They are checked as in AttachEtcdCluster, and a failed check changes nothing.
     changes ModifyEtcdAttachment in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: RECORDS except [Hosted, Deleting, Busy] and [Hosted] if MigrationOpen and [Busy] if SameCluster,
         extension: true,
         errors: [FailedOperation, InternalErrorUnexpectedInternal, InvalidParameterValue, OperationDenied, ResourceNotFound],
         request: ModifyEtcdAttachmentRequest {
@@ -85,6 +86,7 @@ action! {
     /// Returns how cetcd connects to an external cluster. The response has no keys or passwords.
     reads DescribeEtcdAttachment in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS except [Hosted] and [Hosted] if MigrationOpen,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdAttachmentRequest {
@@ -113,6 +115,7 @@ action! {
     /// serve clients again. For a hosted instance, cetcd disarms alarms automatically.
     changes DisarmEtcdAlarm in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: NONE and [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DisarmEtcdAlarmRequest {

@@ -6,6 +6,10 @@ action! {
     /// the cluster are refused. Repeating the request changes nothing.
     changes HibernateEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: CHANGE except [Deleting, Recovering]
+            and [Hibernating, Hibernated]
+            and [Recovering] if Unchanged
+            and [Busy, Waking, Recovering] if ResolvesTask,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: HibernateEtcdInstanceRequest {
@@ -26,6 +30,7 @@ action! {
     /// hibernation that has not finished. For any other instance, the request changes nothing.
     changes WakeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: CHANGE except [Deleting] and [Expired, Hibernating, Hibernated] and [Busy] if ResolvesTask,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: WakeEtcdInstanceRequest {

@@ -6,6 +6,7 @@ action! {
     /// Returns the live status that each member of an instance reports.
     reads DescribeEtcdMembers in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdMembersRequest {

@@ -100,6 +100,7 @@ action! {
     /// Changes the number of members of an instance.
     changes ResizeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: CHANGE,
         aliases: ["ResizeEtcInstance"],
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
         request: ResizeEtcdInstanceRequest {
@@ -119,6 +120,7 @@ action! {
     /// supported.
     changes UpgradeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: CHANGE except [Recovering] and [Recovering] if Unchanged,
         aliases: ["UpgradeEtcInstance"],
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterParam, OperationDenied, ResourceNotFound,
@@ -142,6 +144,8 @@ action! {
     /// is refused while deletion protection is on.
     changes DeleteEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
+        states: RECORDS except [Migrating, Releasing],
         effects: [DELETES_BACKUPS by ["InstanceId"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
@@ -163,6 +167,7 @@ action! {
     /// failing.
     reads DescribeEtcdHealth in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdHealthRequest {
@@ -224,6 +229,11 @@ action! {
     /// quarantined.
     changes RecoverEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
+        states: OPERATION and [Finishing, Expired, Busy, Waking, Halted]
+            and [Releasing, Deleting, Paused, Restoring, Hibernating] if Preview
+            and [Restoring] if RestoreChecked
+            and [Hibernating, Hibernated] if HibernationOpen,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: RecoverEtcdInstanceRequest {

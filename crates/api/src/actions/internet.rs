@@ -6,6 +6,7 @@ action! {
     /// to use it. Opening the endpoint restarts the members one at a time, so that they advertise it.
     changes EnableEtcdInternet in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: CHANGE and [Migrating, Finishing],
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterValue, LimitExceeded, OperationDenied,
@@ -30,6 +31,7 @@ action! {
     /// are restarted one at a time, so that they no longer advertise it.
     changes DisableEtcdInternet in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: CHANGE and [Migrating, Finishing] and [Busy] if ResolvesTask,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DisableEtcdInternetRequest {
@@ -46,6 +48,7 @@ action! {
     /// Returns the state of an instance's public endpoint.
     reads DescribeEtcdInternet in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [ResourceNotFound],
         request: DescribeEtcdInternetRequest {

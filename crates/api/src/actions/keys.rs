@@ -7,6 +7,7 @@ action! {
     /// its value. Requires the server setting `console.keys` to be `read` or `write`.
     reads DescribeEtcdKeys in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: MEMBERS,
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
@@ -47,6 +48,7 @@ action! {
     /// `console.keys` to be `write`.
     changes SetEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: KEY_WRITE,
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
@@ -73,6 +75,7 @@ action! {
     /// Deletes a key if it has not changed since you read it. Requires the server setting `console.keys` to be `write`.
     changes DeleteEtcdKey in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: KEY_WRITE,
         effects: [GIVES_DATA_ACCESS],
         extension: true,
         errors: [
@@ -98,6 +101,7 @@ action! {
     /// `console.keys` to be `read` or `write`.
     reads DescribeEtcdLeases in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: MEMBERS,
         effects: [GIVES_DATA_ACCESS, LISTS_KEYS],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable, UnauthorizedOperation],
@@ -125,6 +129,7 @@ action! {
     /// server setting `console.keys` to be `write`.
     changes RevokeEtcdLease in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: KEY_WRITE,
         effects: [GIVES_DATA_ACCESS, DELETES_KEYS],
         extension: true,
         errors: [

@@ -9,6 +9,7 @@ action! {
     /// 30 seconds is cancelled. Requires the server setting `console.keys` to be `read` or `write`.
     reads DescribeEtcdKeyspace in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: RECORDS,
         effects: [READS_KEY_NAMES by ["InstanceId"]],
         extension: true,
         errors: [

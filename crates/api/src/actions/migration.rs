@@ -9,6 +9,7 @@ action! {
     /// AbortEtcdMigration. The source needs etcd 3.4 or later and TLS between its members.
     changes StartEtcdMigration in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: NONE and [External],
         effects: [GIVES_DATA_ACCESS, CHOOSES_CA by ["ClientCa"], OPENS_PUBLIC_ADDRESS by ["PeerAddress"]],
         extension: true,
         errors: [
@@ -66,6 +67,9 @@ action! {
     /// use the source's endpoints lose their connection. This cannot be undone or aborted.
     changes FinishEtcdMigration in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: CHANGE except [Hosted, Deleting] and [Migrating, Finishing]
+            and [Hosted, External] if Unchanged
+            and [Busy] if ResolvesTask,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: FinishEtcdMigrationRequest {
@@ -87,6 +91,9 @@ action! {
     /// connection. This is refused after FinishEtcdMigration.
     changes AbortEtcdMigration in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: CHANGE except [Hosted, Deleting] and [Migrating]
+            and [Hosted, External] if Unchanged
+            and [Busy] if ResolvesTask,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: AbortEtcdMigrationRequest {
@@ -106,6 +113,7 @@ action! {
     /// Returns the state of an instance's open or latest migration.
     reads DescribeEtcdMigration in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdMigrationRequest {

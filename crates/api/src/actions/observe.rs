@@ -6,6 +6,7 @@ action! {
     /// Returns the progress of an instance's creation.
     reads DescribeEtcdCreatingProgress in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS except [External],
         errors: [InternalErrorDbRecordNotFound, InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdCreatingProgressRequest {
             /// ID of the instance.
@@ -24,6 +25,7 @@ action! {
     /// Returns the TLS credentials that a client needs to connect. The list is empty if the instance does not use TLS.
     reads DescribeEtcdCredentials in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: RECORDS except [External],
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound],
         request: DescribeEtcdCredentialsRequest {
             /// ID of the instance.
@@ -46,6 +48,7 @@ action! {
     /// overlap period, both the old credentials and the new ones from DescribeEtcdCredentials are valid.
     changes RotateEtcdCredentials in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: CHANGE and [Busy, Waking, Restoring] if ExpiredCa and [Hibernating, Hibernated] if HibernationOpen,
         effects: [CHOOSES_CA by ["ClientCa"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
@@ -97,6 +100,7 @@ action! {
     /// delete an instance or rotate its CA cannot be cancelled.
     changes CancelEtcdTask in "etcd" {
         access: Write on Each,
+        states: RECORDS except [Releasing, Deleting, Restoring],
         effects: [
             SETS_ROOT_PASSWORD by ["TaskID"],
             LEAVES_AUTH_OFF by ["TaskID"],
@@ -124,6 +128,7 @@ action! {
     /// Lists the gRPC methods that a member serves.
     reads DescribeRPCMethodList in "cloud-native-etcd" {
         access: Read on Instance("InstanceId"),
+        states: MEMBERS except [External],
         errors: [ResourceNotFound, UnsupportedOperation],
         request: DescribeRPCMethodListRequest {
             /// ID of the instance.
@@ -148,6 +153,7 @@ action! {
     /// Returns the metrics of an instance's members for up to the last two hours.
     reads DescribeEtcdMetrics in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterValue, ResourceNotFound],
         request: DescribeEtcdMetricsRequest {

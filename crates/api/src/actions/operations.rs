@@ -6,6 +6,7 @@ action! {
     /// Managed condition shows when the pause has taken effect.
     changes PauseEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS except [External, Deleting, Expired],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: PauseEtcdInstanceRequest {
@@ -24,6 +25,7 @@ action! {
     /// Resumes automatic repair and changes for a paused instance.
     changes ResumeEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS except [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: ResumeEtcdInstanceRequest {
@@ -41,6 +43,7 @@ action! {
     /// healthy.
     changes RestartEtcdMembers in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: OPERATION,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: RestartEtcdMembersRequest {
@@ -59,6 +62,7 @@ action! {
     /// Transfers leadership to another member. Requests through the endpoint are delayed briefly, and none are lost.
     changes MoveEtcdLeader in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: OPERATION,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: MoveEtcdLeaderRequest {
@@ -79,6 +83,7 @@ action! {
     /// The task fails if a member's disk has no room for a copy of the live data.
     changes DefragmentEtcdMembers in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: OPERATION and [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: DefragmentEtcdMembersRequest {
@@ -97,6 +102,7 @@ action! {
     /// Compacts the key history up to the current revision. Earlier revisions can no longer be read or watched.
     changes CompactEtcdHistory in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: OPERATION and [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: CompactEtcdHistoryRequest {
@@ -113,6 +119,7 @@ action! {
     /// Returns the log of a member, even if the member has stopped. The log may contain key names and etcd user names.
     reads DescribeEtcdMemberLog in "etcd" {
         access: Secret on Instance("InstanceId"),
+        states: RECORDS except [External],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable],
         request: DescribeEtcdMemberLogRequest {

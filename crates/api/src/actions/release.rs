@@ -9,6 +9,7 @@ action! {
     /// undone. Both are refused while deletion protection is on.
     changes ReleaseEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
+        states: NONE and [Hosted] and [Releasing] if Unchanged,
         effects: [TAKES_CLUSTER by ["InstanceId"]],
         extension: true,
         errors: [

@@ -6,6 +6,7 @@ action! {
     /// Lists the alert silences of an instance that have not expired.
     reads DescribeEtcdSilences in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable],
         request: DescribeEtcdSilencesRequest {
@@ -28,6 +29,7 @@ action! {
     /// and webhooks are not affected. An instance can have at most 20 silences.
     changes CreateEtcdSilence in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [
             InternalErrorUnexpectedInternal, InvalidParameterValue, LimitExceeded, ResourceNotFound, ResourceUnavailable,
@@ -56,6 +58,7 @@ action! {
     /// Ends a silence early.
     changes DeleteEtcdSilence in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS,
         extension: true,
         errors: [InternalErrorUnexpectedInternal, ResourceNotFound, ResourceUnavailable, UnsupportedOperation],
         request: DeleteEtcdSilenceRequest {

@@ -6,6 +6,7 @@ action! {
     /// Takes a snapshot of an instance.
     changes CreateEtcdSnapshot in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: MEMBERS except [Releasing, Deleting, Waking, Hibernating],
         errors: [
             FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
             UnsupportedOperation,
@@ -30,6 +31,7 @@ action! {
     /// Lists the snapshots of an instance.
     reads DescribeEtcdSnapshots in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         errors: [InternalErrorUnexpectedInternal, InvalidParameterParam, ResourceNotFound, UnsupportedOperation],
         request: DescribeEtcdSnapshotsRequest {
             /// ID of the instance.
@@ -48,6 +50,7 @@ action! {
     /// Creates a backup policy, which takes snapshots of an instance on a schedule.
     changes CreateEtcdSnapshotPolicy in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS except [Deleting],
         effects: [ADOPTS_BACKUPS by ["SnapshotPolicyName"]],
         errors: [
             FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
@@ -71,6 +74,7 @@ action! {
     /// Lists the backup policies of an instance.
     reads DescribeEtcdSnapshotPolicies in "etcd" {
         access: Read on Instance("InstanceId"),
+        states: RECORDS,
         errors: [
             InternalErrorDbRecordNotFound, InternalErrorUnexpectedInternal, InvalidParameterParam, ResourceNotFound,
             UnsupportedOperation,
@@ -92,6 +96,7 @@ action! {
     /// Changes a backup policy.
     changes ModifyEtcdSnapshotPolicy in "etcd" {
         access: Write on Instance("InstanceId"),
+        states: RECORDS except [Deleting],
         effects: [SHORTENS_RETENTION by ["BackupSettings.MaxBackupCount", "BackupSettings.BackupInterval"]],
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, UnsupportedOperation],
         request: ModifyEtcdSnapshotPolicyRequest {

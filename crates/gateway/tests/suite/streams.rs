@@ -109,6 +109,7 @@ impl Server {
 /// A request for a ticket.
 fn context(account: &str, user: &str, access: Access) -> Context {
     Context {
+        action: None,
         request_id: uuid::Uuid::nil(),
         account: account.into(),
         user: user.into(),

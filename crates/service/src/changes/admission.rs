@@ -1,9 +1,9 @@
-//! The rule for a request that meets an open task. See `docs/design/api.md#tasks`.
+//! The effect of a request on an open task. See `docs/design/api.md#tasks`.
 //!
-//! The request is refused, unless it supplies what the task waits for, corrects it, or is a disaster recovery. Cancelling
-//! is addressed to the task itself and has its own handler.
+//! A request may supply what the task waits for, correct it, or be a disaster recovery. The action's declared states decide
+//! whether that is enough to accept it. Cancelling is addressed to the task itself and has its own handler.
 
-use cetcd_api::{Code, Error};
+use cetcd_api::{Case, Error};
 use cetcd_core::{
     Instance, Status, Task,
     cancel::spec_without,
@@ -18,10 +18,7 @@ use cetcd_store::{
 };
 
 use super::commit::store_error;
-use crate::{
-    Context, Service,
-    handlers::{instances::release::being_released, lookup::being_deleted},
-};
+use crate::{Context, Service};
 
 /// How a request relates to a task that may be open.
 #[derive(Debug, Clone, Default)]
@@ -62,6 +59,12 @@ pub(crate) enum Admission {
     Joins,
     /// The request gets a task. Cancelling that task leads back to this desired state.
     Starts(Box<Spec>),
+}
+
+/// What a request does to the open task.
+enum Resolution {
+    Joins,
+    Ends(Fact),
 }
 
 /// The state that a request is admitted against, and the writes that its admission needs.
@@ -122,35 +125,51 @@ impl Service {
     /// view must have reached the instance's revision, unless the request is a rescue.
     pub(crate) fn admit(&self, context: &Context, gate: Gate, wanted: &Spec) -> Result<(Admission, Txn), Error> {
         let Gate { instance, intent, open, is_withdrawn, txn } = gate;
-        if instance.spec.requests.releasing {
-            return Err(being_released(&instance.id));
-        }
         let is_rescue = matches!(intent, Intent::Rescue(_));
-        if is_rescue && instance.spec.requests.deleting {
-            return Err(being_deleted(&instance.id));
-        }
+        let mut cases = if matches!(intent, Intent::ReplacesExpiredCa) { vec![Case::ExpiredCa] } else { Vec::new() };
         let Some(Record { value: mut task, revision }) = open else {
-            if !is_rescue {
-                self.require_unchanging(&instance)?;
-                self.require_not_halted(context, &instance)?;
-            }
+            let in_view = self.changing_task(&instance.id).filter(|_| !is_rescue);
+            self.require_allowed_during(context, &instance, in_view.as_deref(), &cases)?;
             return Ok((Admission::Starts(Box::new(instance.spec)), txn));
         };
+        if matches!(intent, Intent::Hibernation) {
+            // Cancelling the new task leads back to the request that it replaces.
+            task.before = None;
+        }
+        let resolution = if is_withdrawn {
+            Some(Resolution::Ends(Fact::WithdrawnForRecovery))
+        } else {
+            self.resolution(intent, &task, &instance, wanted)
+        };
+        cases.extend(resolution.is_some().then_some(Case::ResolvesTask));
+        self.require_allowed_during(context, &instance, Some(&task), &cases)?;
+        // A declaration that allowed a second task would be a bug.
+        let Resolution::Ends(why) = resolution.ok_or_else(Error::internal)? else { return Ok((Admission::Joins, txn)) };
+        // A state that could not be reached is nothing to go back to.
+        let before = task.before.take().filter(|_| !is_rescue).unwrap_or_else(|| Box::new(instance.spec));
         let key = records::task_key(&task);
+        task.fail(why, context.now);
+        let txn = txn.when(Compare::mod_revision(key, revision)).then(records::put_task(&task));
+        Ok((Admission::Starts(before), txn))
+    }
+
+    /// Returns `None` if the request can neither join nor replace `task`.
+    fn resolution(&self, intent: Intent, task: &Task, instance: &Instance, wanted: &Spec) -> Option<Resolution> {
         let is_stuck = |kind| task.kind == kind && task.is_failing();
         let why = match intent {
-            Intent::Rescue(_) if is_withdrawn => Fact::WithdrawnForRecovery,
             Intent::Rescue(Rescue::Delete) => Fact::OvertakenByDeletion,
             Intent::Rescue(Rescue::Recover) => Fact::OvertakenByRecovery,
             Intent::Rescue(Rescue::Restore) if task.kind == TaskKind::RestoreRemoteSnapshot => {
                 Fact::OvertakenByAnotherRestore
             }
             Intent::Rescue(Rescue::Restore) => Fact::OvertakenByRestore,
-            Intent::ReplacesExpiredCa => return Ok((Admission::Joins, txn)),
+            Intent::ReplacesExpiredCa => return Some(Resolution::Joins),
             Intent::Hibernation if matches!(task.kind, TaskKind::HibernateInstance | TaskKind::WakeInstance) => {
-                // Cancelling the new task leads back to the request that it replaces.
-                task.before = None;
-                if wanted.cluster.hibernate.is_some() { Fact::HibernationRequested } else { Fact::WakeRequested }
+                if wanted.cluster.hibernate.is_some() {
+                    Fact::HibernationRequested
+                } else {
+                    Fact::WakeRequested
+                }
             }
             Intent::Corrects(kind, why) if is_stuck(kind) => why,
             Intent::Supersedes(why) => why,
@@ -159,36 +178,18 @@ impl Service {
             Intent::Password { auth_is_on } if task.kind != TaskKind::ModifyAttribute => {
                 let is_awaited = self.view.status(&instance.id).is_some_and(|status| awaits_password(&status));
                 let joins = only_supplies_password(&instance.spec, wanted, auth_is_on || is_awaited);
-                return if joins { Ok((Admission::Joins, txn)) } else { Err(busy(&task)) };
+                return joins.then_some(Resolution::Joins);
             }
-            Intent::PodSettings if corrects_pod_settings(&task, &instance.spec, wanted) => {
-                return Ok((Admission::Joins, txn));
+            Intent::PodSettings if corrects_pod_settings(task, &instance.spec, wanted) => {
+                return Some(Resolution::Joins);
             }
             Intent::Change
             | Intent::PodSettings
             | Intent::Password { .. }
             | Intent::Corrects(..)
-            | Intent::Hibernation => {
-                return Err(busy(&task));
-            }
+            | Intent::Hibernation => return None,
         };
-        // A state that could not be reached is nothing to go back to.
-        let before = task.before.take().filter(|_| !is_rescue).unwrap_or_else(|| Box::new(instance.spec));
-        task.fail(why, context.now);
-        let txn = txn.when(Compare::mod_revision(key, revision)).then(records::put_task(&task));
-        Ok((Admission::Starts(before), txn))
-    }
-
-    /// Refuses to change an instance that has no cluster to apply the change to.
-    fn require_not_halted(&self, context: &Context, instance: &Instance) -> Result<(), Error> {
-        let status = self.view.status(&instance.id);
-        let Some(halt) = status.as_ref().and_then(|status| status.halted(instance)) else { return Ok(()) };
-        let (id, reason) = (&instance.id, context.text(&halt.reason));
-        Err(Error::new(
-            Code::OperationDenied,
-            format!("The instance `{id}` cannot be changed, because it has no cluster: {reason}."),
-            format!("实例 `{id}` 没有可运行的集群，无法变更：{reason}。"),
-        ))
+        Some(Resolution::Ends(why))
     }
 }
 
@@ -228,16 +229,4 @@ fn only_supplies_password(current: &Spec, wanted: &Spec, auth_is_on: bool) -> bo
         rest.cluster.auth.enabled = current.cluster.auth.enabled;
     }
     rest.is_same_but_for_meta(current)
-}
-
-/// The refusal of a request because of an open task.
-pub(crate) fn busy(task: &Task) -> Error {
-    let (id, kind, task) = (&task.instance, task.type_name(), &task.id);
-    Error::new(
-        Code::OperationDenied,
-        format!(
-            "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
-        ),
-        format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
-    )
 }

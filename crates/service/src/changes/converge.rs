@@ -1,17 +1,11 @@
 //! Changes that take time: desired state and a task in one transaction.
 
-use cetcd_api::{Code, Error};
+use cetcd_api::{Case, Error};
 use cetcd_core::{Instance, Task, task::TaskKind};
 use cetcd_store::{Compare, Op, Txn, records};
 
 use super::admission::{Admission, Intent};
-use crate::{
-    Context, Service,
-    handlers::{
-        instances::{hibernation::require_awake, operations::require_unpaused},
-        monitoring::selection::ExtraWrites,
-    },
-};
+use crate::{Context, Service, handlers::monitoring::selection::ExtraWrites};
 
 /// A secret that is written with a change of desired state.
 pub(crate) struct Secret {
@@ -72,20 +66,13 @@ impl Service {
         crate::changes::ownership::require_owner(context, &gate.instance.spec, &wanted.spec)?;
         self.require_runtime(Some(&gate.instance.spec), &wanted.spec)?;
         let mut txn = if wanted.spec.is_same_but_for_meta(&current.value.spec) {
+            self.require_allowed(context, &current.value, &[Case::RecordsOnly, Case::LabelsOnly])?;
             Txn::new().when(Compare::mod_revision(records::instance_key(&wanted.id), current.revision))
         } else {
-            // Expiry wakes an instance for its last backup. Its clients stay blocked.
-            if kind != TaskKind::WakeInstance {
-                self.require_paid(&wanted)?;
-            }
-            require_unpaused(&wanted)?;
             self.require_view(current.revision).await?;
             match self.admit(context, *gate, &wanted.spec)? {
                 (Admission::Joins, txn) => txn,
                 (Admission::Starts(before), txn) => {
-                    if kind != TaskKind::HibernateInstance {
-                        require_awake(&wanted)?;
-                    }
                     wanted.generation += 1;
                     let task = Task::accepted(self.entropy.uuid(), kind, &wanted, context.now).after(&before);
                     txn.when(Compare::absent(records::task_key(&task))).then(records::put_task(&task))
@@ -96,20 +83,5 @@ impl Service {
             txn = txn.when(replaces).then(write);
         }
         self.commit(extra.join(txn).then(records::put_instance(&wanted))).await
-    }
-
-    /// Refuses to change an instance that lets no client in since its lease has ended: the change could not end.
-    pub(crate) fn require_paid(&self, instance: &Instance) -> Result<(), Error> {
-        let id = &instance.id;
-        if self.view.status(id).is_none_or(|status| status.isolated_since.is_none()) {
-            return Ok(());
-        }
-        Err(Error::new(
-            Code::OperationDenied,
-            format!(
-                "The prepaid period of the instance `{id}` has expired, and clients are blocked. Renew it with RenewEtcdInstance to restore access."
-            ),
-            format!("实例 `{id}` 的预付费已到期，客户端已无法连接。请通过 RenewEtcdInstance 续费以恢复访问。"),
-        ))
     }
 }

@@ -31,31 +31,23 @@ impl Service {
     }
 
     /// The instance `id` as it is in the store at this moment, where it is the caller's: what a change starts from.
+    /// Its state is checked again, because the record may be newer than the view.
     pub(crate) async fn stored(&self, context: &Context, id: &str) -> Result<Record<Instance>, Error> {
         let not_found = || Error::instance_not_found(id);
         let parsed = InstanceId::parse(id).ok_or_else(not_found)?;
-        records::get::<Instance>(self.store.as_ref(), &records::instance_key(&parsed))
+        let record = records::get::<Instance>(self.store.as_ref(), &records::instance_key(&parsed))
             .await
             .map_err(|error| store_error("read an instance", &error))?
             .filter(|record| is_callers(context, &record.value))
-            .ok_or_else(not_found)
+            .ok_or_else(not_found)?;
+        self.require_possible(context, &record.value)?;
+        Ok(record)
     }
 
     /// The task that is changing instance `id`, where there is one. Exact for an instance record of the view's
     /// revision or earlier, since a task is accepted in the transaction that changes its instance.
     pub fn changing_task(&self, id: &InstanceId) -> Option<Arc<Task>> {
         self.view.tasks_about(id).into_iter().find(|task| task.is_open() && task.kind.changes_instance())
-    }
-
-    /// Refuses a change of `instance` while another one is under way, naming its task, or while the instance is
-    /// being deleted. For every action that makes a task; its transaction must name the instance's revision, and
-    /// the view must have reached that.
-    pub fn require_unchanging(&self, instance: &Instance) -> Result<(), Error> {
-        let (id, task) = (&instance.id, self.changing_task(&instance.id));
-        let Some(task) = task else {
-            return if instance.spec.requests.deleting { Err(being_deleted(id)) } else { Ok(()) };
-        };
-        Err(crate::changes::admission::busy(&task))
     }
 }
 
@@ -75,15 +67,6 @@ pub(crate) fn well_formed(id: &str) -> Result<InstanceId, Error> {
 /// Whether an instance belongs to the caller's account and is in the request's region.
 fn is_callers(context: &Context, instance: &Instance) -> bool {
     instance.account == *context.account && instance.region == *context.region
-}
-
-/// The refusal to change what is going away.
-pub(crate) fn being_deleted(id: &InstanceId) -> Error {
-    Error::new(
-        Code::OperationDenied,
-        format!("The instance `{id}` is being deleted."),
-        format!("实例 `{id}` 正在删除。"),
-    )
 }
 
 /// The address that clients use, from when it first served: before, connecting to it could only fail.

@@ -4,7 +4,6 @@ mod describe;
 mod end;
 mod peers;
 mod preflight;
-mod scope;
 mod start;
 
 use cetcd_api::{Code, Error};

@@ -27,10 +27,15 @@ async fn keep(bench: &Bench, id: &InstanceId, all: &InstanceCertificates) {
 /// An instance that has a CA.
 pub async fn certified(bench: &Bench) -> (InstanceId, InstanceCertificates) {
     let id = bench.made().await;
+    let all = certify(bench, &id).await;
+    (id, all)
+}
+
+pub async fn certify(bench: &Bench, id: &InstanceId) -> InstanceCertificates {
     let now = context().now;
     let all = InstanceCertificates::new(authority(now), authority(now), authority(now));
-    keep(bench, &id, &all).await;
-    (id, all)
+    keep(bench, id, &all).await;
+    all
 }
 
 fn wanted(id: &InstanceId, name: Option<&str>, days: u64) -> IssueEtcdCertificateRequest {

@@ -162,12 +162,12 @@ async fn of_deletions_and_protections_at_once_the_instance_never_has_both() {
 async fn a_second_change_is_refused_with_the_task_under_way() {
     let bench = Bench::new().await;
     let id = bench.made().await;
-    let instance = bench.instance(&id).await;
-    let text = refusal(bench.service.require_unchanging(&instance), Code::OperationDenied);
+    let compact = || external::send(&bench, &id, "CompactEtcdHistory", serde_json::json!({}));
+    let text = refusal(compact().await, Code::OperationDenied);
     assert!(text.contains(&bench.task(&id).id) && text.contains("create_instance"), "{text}");
     finish_creation(&bench, &id).await;
-    bench.service.require_unchanging(&instance).unwrap();
+    compact().await.unwrap();
     delete(&bench, &id).await.unwrap();
-    let text = refusal(bench.service.require_unchanging(&bench.instance(&id).await), Code::OperationDenied);
-    assert!(text.contains("delete_instance"), "{text}");
+    let text = refusal(compact().await, Code::OperationDenied);
+    assert!(text.contains("being deleted"), "{text}");
 }

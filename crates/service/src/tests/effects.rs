@@ -166,6 +166,9 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
     if action == "ReleaseEtcdInstance" {
         release::make_releasable(&world.bench, &world.id).await;
     }
+    if action == "StartEtcdMigration" {
+        states::enter(&world, cetcd_api::State::External).await;
+    }
     for (action, parameters) in earlier {
         world.prepare(action, &parameters).await;
     }
@@ -268,9 +271,11 @@ async fn effects_that_need_an_allow_match_the_access_matrix() {
                 _ => policy("allow", "*", &format!("qcs::cetcd:::instance/{}", world.id)),
             };
             let answer = world.send_as(&[&document], info.name, &request).await;
-            // A migration needs a real source. Its permissions are checked before it refuses this hosted instance.
-            let lacks_source =
-                |error: &Error| info.name == "StartEtcdMigration" && error.code() == Code::UnsupportedOperation;
+            // A migration needs a real source. Its permissions are checked before its ports and peer credentials.
+            let lacks_source = |error: &Error| {
+                info.name == "StartEtcdMigration"
+                    && matches!(error.code(), Code::InvalidParameterValue | Code::ResourceInsufficient)
+            };
             let is_allowed = answer.as_ref().err().is_none_or(lacks_source);
             assert!(is_allowed || is_refusal(&answer), "{row:?}: {answer:?}");
             row.push(if is_allowed { word } else { "-" });

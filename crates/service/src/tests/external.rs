@@ -10,19 +10,24 @@ use serde_json::{Value, json};
 
 use super::{authorize::call_with, effects::leaves, *};
 
-/// An attached cluster of one healthy member.
-pub(super) async fn attached() -> (Bench, InstanceId) {
-    let (bench, url) = (Bench::new().await, "http://192.0.2.1:2379".to_owned());
-    let attachment = Attachment {
-        endpoints: vec![url.clone()],
+const URL: &str = "http://192.0.2.1:2379";
+
+pub(super) fn attachment() -> Attachment {
+    Attachment {
+        endpoints: vec![URL.to_owned()],
         cluster_id: 1,
         auth_enabled: false,
         user: None,
         client_certificate: None,
         ca: None,
         restore_tests: None,
-    };
-    let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(EtcdVersion::new(3, 5, 21)) };
+    }
+}
+
+/// An attached cluster of one healthy member.
+pub(super) async fn attached() -> (Bench, InstanceId) {
+    let (bench, url) = (Bench::new().await, URL.to_owned());
+    let mut spec = Spec { hosting: Hosting::External(Box::new(attachment())), ..Spec::new(EtcdVersion::new(3, 5, 21)) };
     (spec.cluster.vpc_id, spec.cluster.size) = (VPC_ID.to_owned(), 3);
     let id = InstanceId::parse("etcd-abcd1234").unwrap();
     let (account, region) = (ACCOUNT.to_owned(), REGION.to_owned());

@@ -234,7 +234,7 @@ async fn the_audit_log_is_empty_where_none_is_written_and_a_moment_has_to_be_one
 
 #[tokio::test]
 async fn nothing_is_written_where_keys_may_only_be_read_or_where_clients_are_kept_out() {
-    let (mut bench, id) = with_members(3).await;
+    let (mut bench, id) = settled().await;
     *bench.clusters.page.lock().unwrap() = Some(KeyPage::default());
     let isolated = Status { isolated_since: Some(context().now), ..running(3) };
     for (access, status, code) in [

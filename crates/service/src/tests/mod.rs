@@ -44,6 +44,7 @@ mod scope;
 mod settings;
 mod snapshots;
 mod stale;
+mod states;
 mod tasks;
 mod usage;
 mod user_ca;
@@ -190,7 +191,7 @@ impl Bench {
     where
         Service: Handler<A>,
     {
-        Handler::<A>::handle(&self.service, context, request).await
+        self.service.perform::<A>(context, request).await
     }
 
     /// Makes an instance as the usual caller.
@@ -286,6 +287,7 @@ pub fn at(second: i64) -> Timestamp {
 
 pub fn context() -> Context {
     Context {
+        action: None,
         request_id: uuid::Uuid::nil(),
         account: ACCOUNT.into(),
         user: ACCOUNT.into(),

@@ -15,7 +15,7 @@ use cetcd_driver::{Next, Task};
 use jiff::Timestamp;
 
 use super::EVERY;
-use crate::{Handler, Service};
+use crate::Service;
 
 /// Backs up and then deletes instances whose prepaid period has expired.
 #[derive(Clone)]
@@ -71,11 +71,11 @@ impl Service {
                     return Ok(());
                 }
                 let request = WakeEtcdInstanceRequest { instance_id: id };
-                return Handler::<WakeEtcdInstance>::handle(self, &context, request).await.map(drop);
+                return self.perform::<WakeEtcdInstance>(&context, request).await.map(drop);
             }
             let snapshot_name = format!("last-{}", since.strftime("%Y%m%dT%H%M%SZ"));
             let wanted = CreateEtcdSnapshotRequest { instance_id: id, snapshot_name, user: None, password: None };
-            return Handler::<CreateEtcdSnapshot>::handle(self, &context, wanted).await.map(drop);
+            return self.perform::<CreateEtcdSnapshot>(&context, wanted).await.map(drop);
         }
         if now.duration_since(since) < self.charging.keep {
             return Ok(());
@@ -90,6 +90,6 @@ impl Service {
             "deleting the instance because it was not renewed after its prepaid period expired; its backups are kept"
         );
         let request = DeleteEtcdInstanceRequest { instance_id: id, discard_data: Some(true) };
-        Handler::<DeleteEtcdInstance>::handle(self, &context, request).await.map(drop)
+        self.perform::<DeleteEtcdInstance>(&context, request).await.map(drop)
     }
 }

@@ -17,7 +17,7 @@ use cetcd_driver::{Next, Task};
 use jiff::{SignedDuration, Timestamp};
 
 use super::EVERY;
-use crate::{Handler, Service};
+use crate::Service;
 
 /// An instance whose upgrade failed or was cancelled is left alone for so long.
 const AFTER_FAILURE: SignedDuration = SignedDuration::from_hours(24);
@@ -105,12 +105,12 @@ impl Service {
             Patch::TakeSnapshot => {
                 let snapshot_name = format!("{SNAPSHOT}{}", now.strftime("%Y%m%d-%H%M%S"));
                 let request = CreateEtcdSnapshotRequest { instance_id, snapshot_name, user: None, password: None };
-                Handler::<CreateEtcdSnapshot>::handle(self, &context, request).await.map(drop)
+                self.perform::<CreateEtcdSnapshot>(&context, request).await.map(drop)
             }
             Patch::Upgrade(version) => {
                 tracing::info!(instance = instance_id, %version, "upgrading the instance because AutoUpgrade is set to patch");
                 let request = UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string() };
-                Handler::<UpgradeEtcdInstance>::handle(self, &context, request).await.map(drop)
+                self.perform::<UpgradeEtcdInstance>(&context, request).await.map(drop)
             }
         }
     }

@@ -27,7 +27,7 @@ use crate::{
     changes::{commit::store_error, ownership::require_policy_owner},
     handlers::{
         instances::parameters::{backup, check_bucket},
-        lookup::{being_deleted, well_formed},
+        lookup::well_formed,
     },
 };
 
@@ -178,9 +178,6 @@ impl Service {
         self.retry(id, || async {
             let _alone = self.queues.enter(id).await;
             let instance = self.stored(context, id).await?;
-            if instance.value.spec.requests.deleting {
-                return Err(being_deleted(&instance.value.id));
-            }
             let key = records::policy_key(&instance.value.id, name);
             let present: Option<Record<Policy>> = records::get(self.store.as_ref(), &key)
                 .await

@@ -20,14 +20,7 @@ use cetcd_store::{
     records::{self, Record},
 };
 
-use crate::{
-    Context, Handler, Service,
-    changes::commit::store_error,
-    handlers::{
-        instances::{hibernation::require_awake, release::being_released},
-        lookup::{being_deleted, well_formed},
-    },
-};
+use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::well_formed};
 
 /// The most snapshots of an instance that are recorded, those that policies take included.
 const MOST_SNAPSHOTS: usize = 4096;
@@ -45,19 +38,8 @@ impl Handler<CreateEtcdSnapshot> for Service {
             let current = self.stored(context, &request.instance_id).await?;
             let instance = &current.value;
             let id = &instance.id;
-            if instance.spec.requests.deleting {
-                return Err(being_deleted(id));
-            }
-            if instance.spec.requests.releasing {
-                return Err(being_released(id));
-            }
             if self.view.status(id).is_none_or(|status| status.cluster_id.is_none()) {
                 return Err(not_made(id));
-            }
-            require_awake(instance)?;
-            if self.view.status(id).is_some_and(|status| status.hibernation.is_some()) {
-                // The backup controller would drop the snapshot until the wake has finished.
-                self.require_unchanging(instance)?;
             }
             let key = records::snapshot_key(id, name);
             let present = self.stored_snapshot(id, name).await?;

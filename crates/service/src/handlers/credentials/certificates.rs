@@ -23,11 +23,7 @@ use super::{
     revoke,
     user_ca::{self, USER_CA_PREFIX},
 };
-use crate::{
-    Context, Handler, Service,
-    changes::commit::store_error,
-    handlers::lookup::{being_deleted, time},
-};
+use crate::{Context, Handler, Service, changes::commit::store_error, handlers::lookup::time};
 
 /// The most of an instance that have not ended.
 const MOST: usize = 500;
@@ -160,9 +156,6 @@ impl Service {
     /// The certificates of an instance whose CA can issue one to a client now.
     async fn issuing(&self, instance: &Instance) -> Result<Record<InstanceCertificates>, Error> {
         let id = &instance.id;
-        if instance.spec.requests.deleting {
-            return Err(being_deleted(id));
-        }
         if !(instance.spec.cluster.security.https && instance.spec.cluster.security.client_cert_auth) {
             return Err(asks_for_none(id));
         }

@@ -16,13 +16,7 @@ use cetcd_store::{
 use jiff::SignedDuration;
 
 use super::certificates::{not_made, unusable};
-use crate::{
-    Context, Handler, Service,
-    handlers::{
-        instances::release::being_released,
-        lookup::{being_deleted, time},
-    },
-};
+use crate::{Context, Handler, Service, handlers::lookup::time};
 
 /// How long an answer waits for members to refuse the certificate.
 const IN_FORCE_WITHIN: Duration = Duration::from_secs(5);
@@ -81,6 +75,7 @@ impl Service {
             if let Some(number) = certificate.revocation {
                 return Ok(Some((instance.id, number)));
             }
+            self.require_allowed(context, &instance, &[])?;
             self.require_members_that_refuse(&instance)?;
             let all = self.certificates(id).await?.ok_or_else(|| not_made(id))?;
             let number = all.value.revocations.number + 1;
@@ -108,12 +103,6 @@ impl Service {
     /// Members that an earlier release started read no list.
     fn require_members_that_refuse(&self, instance: &Instance) -> Result<(), Error> {
         let id = &instance.id;
-        if instance.spec.requests.deleting {
-            return Err(being_deleted(id));
-        }
-        if instance.spec.requests.releasing {
-            return Err(being_released(id));
-        }
         let status = self.view.status(id);
         let mut conditions = status.iter().flat_map(|status| &status.conditions);
         if conditions.any(|condition| condition.kind == ConditionKind::MembersRefreshed && !condition.holds) {

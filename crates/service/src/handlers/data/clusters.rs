@@ -9,7 +9,6 @@ use crate::Service;
 impl Service {
     /// Returns the targets of the members that may respond, the healthy ones first.
     pub(crate) async fn answering(&self, instance: &Instance) -> Result<Vec<Target>, Error> {
-        self.require_members_awake(instance)?;
         if let Some(attachment) = instance.spec.hosting.external() {
             let cluster = self.clusters.targets.external(instance).await;
             let cluster = cluster.map_err(|reason| unresponsive(&instance.id, &reason))?;

@@ -51,9 +51,6 @@ impl Service {
     async fn edit(&self, context: &Context, id: &str, edit: &Edit) -> Result<(), Error> {
         let instance = self.visible(context, id)?;
         self.key_access.require(KeyAccess::Write)?;
-        // It goes past the endpoint, which keeps clients out of an instance that is not paid for, restored or recovered.
-        self.require_paid(&instance)?;
-        self.require_unchanging(&instance)?;
         if !self.is_as_read(&instance, edit).await? {
             return Err(written_meanwhile());
         }

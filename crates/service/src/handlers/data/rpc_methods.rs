@@ -31,7 +31,6 @@ impl Handler<DescribeRPCMethodList> for Service {
             .member_ordinal(pod)
             .and_then(|ordinal| status.as_ref()?.member(ordinal))
             .ok_or_else(|| not_a_member(pod, id.as_str()))?;
-        self.require_members_awake(&instance)?;
         let text = self.clusters.metrics(&instance, member).await.map_err(|reason| {
             tracing::warn!(member = pod, %reason, "cannot read a member's metrics");
             if let Some(error) = super::clusters::too_large(id, &reason) {

@@ -17,17 +17,12 @@ use cetcd_core::{
 };
 use cetcd_store::{Compare, Op, Txn, external, records, retry};
 
-use super::{
-    check::{Checked, Given},
-    scope::only_for_external,
-};
+use super::check::{Checked, Given};
 use crate::{
     Context, Handler, Service,
     changes::commit::ATTEMPTS,
-    handlers::{
-        instances::create::overtaken,
-        lookup::{being_deleted, time},
-    },
+    handlers::{instances::create::overtaken, lookup::time},
+    states::refusal::only_for_external,
 };
 
 fn attachment_of<'a>(instance: &'a Instance, action: &str) -> Result<&'a Attachment, Error> {
@@ -91,9 +86,6 @@ impl Handler<ModifyEtcdAttachment> for Service {
             let _alone = self.queues.enter(&instance_id).await;
             let stored = self.stored(context, &instance_id).await?;
             let mut instance = stored.value.clone();
-            if instance.spec.requests.deleting {
-                return Err(being_deleted(&instance.id));
-            }
             let current = attachment_of(&stored.value, "ModifyEtcdAttachment")?;
             if current.cluster_id != attachment.cluster_id {
                 if request.accept_new_cluster != Some(true) || instance.spec.hosting.is_hosted() {
@@ -101,7 +93,7 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 }
                 // An operation that was requested for the old cluster must not run on the new one.
                 self.require_view(stored.revision).await?;
-                self.require_unchanging(&instance)?;
+                self.require_allowed(context, &instance, &[])?;
             }
             // Objects of earlier restore tests are removed from this namespace when the cluster is detached.
             let restore_tests = current.restore_tests.clone();
@@ -146,8 +138,6 @@ impl Handler<DisarmEtcdAlarm> for Service {
         context: &Context,
         request: DisarmEtcdAlarmRequest,
     ) -> Result<DisarmEtcdAlarmResponse, Error> {
-        let instance = self.visible(context, &request.instance_id)?;
-        instance.spec.hosting.external().ok_or_else(|| only_for_external(&instance.id, "DisarmEtcdAlarm"))?;
         let kind = match request.alarm {
             AlarmType::NoSpace => OperationKind::DisarmNoSpace,
             AlarmType::Corrupt => OperationKind::DisarmCorrupt,

@@ -18,7 +18,6 @@ use crate::{
         commit::store_error,
         converge::{ChangeOptions, Secret},
     },
-    handlers::lookup::being_deleted,
 };
 
 /// The longest password in bytes: etcd hashes it with bcrypt, which reads no more.
@@ -82,7 +81,7 @@ impl Handler<DisableEtcdAuth> for Service {
                 if spec.cluster.internet.is_some() && !is_guarded(spec.cluster.security, spec.cluster.auth) {
                     return Err(needs_auth(&instance.id));
                 }
-                if spec.requests.deleting { Err(being_deleted(&instance.id)) } else { Ok(()) }
+                Ok(())
             };
             self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, change).await?;
         }
@@ -105,7 +104,6 @@ impl Service {
         request: &ModifyEtcdAttributeRequest,
         password_generation: Option<u64>,
     ) -> Result<(), Error> {
-        let before = instance.spec.clone();
         let spec = &mut instance.spec;
         if let Some(name) = &request.name {
             spec.meta.name.clone_from(name);
@@ -128,9 +126,6 @@ impl Service {
                 return Err(no_password(&instance.id));
             }
             spec.cluster.auth.enabled = Some(true);
-        }
-        if spec.requests.deleting && *spec != before {
-            return Err(being_deleted(&instance.id));
         }
         Ok(())
     }

@@ -1,4 +1,4 @@
-//! HibernateEtcdInstance and WakeEtcdInstance, and the refusals of other requests during a hibernation.
+//! HibernateEtcdInstance and WakeEtcdInstance, and the final backup.
 
 use cetcd_api::{
     Code, Error,
@@ -18,7 +18,6 @@ use cetcd_core::{
 use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, converge::ChangeOptions},
-    handlers::lookup::being_deleted,
 };
 
 /// The snapshot that was taken for a hibernation.
@@ -73,9 +72,6 @@ impl Service {
         kind: TaskKind,
         change: impl Fn(&mut Instance) -> Result<(), Error> + Send + Sync,
     ) -> Result<(), Error> {
-        let change = |instance: &mut Instance| {
-            if instance.spec.requests.deleting { Err(being_deleted(&instance.id)) } else { change(instance) }
-        };
         self.retry(id, || async {
             let options = ChangeOptions { intent: Intent::Hibernation, ..ChangeOptions::default() };
             Ok(self.try_converge(context, id, kind, &change, options).await?.then_some(()))
@@ -144,23 +140,4 @@ impl Service {
             ),
         ))
     }
-
-    /// Refuses a read of the cluster's data once a hibernation is stopping the members.
-    pub(crate) fn require_members_awake(&self, instance: &Instance) -> Result<(), Error> {
-        let is_dormant = self.view.status(&instance.id).is_some_and(|status| status.is_dormant());
-        if is_dormant { require_awake(instance) } else { Ok(()) }
-    }
-}
-
-/// Refuses a change that needs running members.
-pub(crate) fn require_awake(instance: &Instance) -> Result<(), Error> {
-    if instance.spec.cluster.hibernate.is_none() {
-        return Ok(());
-    }
-    let id = &instance.id;
-    Err(Error::new(
-        Code::OperationDenied,
-        format!("The instance `{id}` is hibernated. Wake it first: `cetcd wake {id}` (WakeEtcdInstance)."),
-        format!("实例 `{id}` 正在休眠，请先执行 `cetcd wake {id}`（WakeEtcdInstance）将其唤醒。"),
-    ))
 }

@@ -19,7 +19,7 @@ use cetcd_core::{
 };
 use jiff::Timestamp;
 
-use crate::{Context, Handler, Service, handlers::lookup::being_deleted};
+use crate::{Context, Handler, Service};
 
 /// Lines of a log where the request names no number.
 const DEFAULT_LINES: usize = 100;
@@ -33,10 +33,6 @@ impl Handler<PauseEtcdInstance> for Service {
     ) -> Result<PauseEtcdInstanceResponse, Error> {
         let since = Timestamp::from_second(context.now.as_second()).unwrap_or(context.now);
         self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
-            if instance.spec.requests.deleting {
-                return Err(being_deleted(&instance.id));
-            }
-            self.require_paid(instance)?;
             let pause = instance.spec.meta.pause.get_or_insert(Pause { since, note: String::new() });
             if let Some(note) = &request.note {
                 pause.note.clone_from(note);
@@ -162,15 +158,4 @@ impl Service {
             )
         })
     }
-}
-
-/// Refuses to begin a change that would only wait for the end of a pause.
-pub(crate) fn require_unpaused(instance: &Instance) -> Result<(), Error> {
-    let Some(pause) = &instance.spec.meta.pause else { return Ok(()) };
-    let (id, since) = (&instance.id, pause.since);
-    Err(Error::new(
-        Code::OperationDenied,
-        format!("The instance `{id}` has been paused since {since}. Resume it first: `cetcd resume {id}`."),
-        format!("实例 `{id}` 已于 {since} 暂停托管，请先执行 `cetcd resume {id}`。"),
-    ))
 }

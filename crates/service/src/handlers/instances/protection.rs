@@ -1,7 +1,7 @@
 //! Deletion protection on and off. Either may be asked for again; neither makes a task.
 
 use cetcd_api::{
-    Code, Error,
+    Error,
     actions::{
         DisableEtcdInstanceDeletionProtection, DisableEtcdInstanceDeletionProtectionRequest,
         DisableEtcdInstanceDeletionProtectionResponse, EnableEtcdInstanceDeletionProtection,
@@ -11,7 +11,6 @@ use cetcd_api::{
 
 use cetcd_core::task::TaskKind;
 
-use super::release::being_released;
 use crate::{Context, Handler, Service};
 
 impl Handler<EnableEtcdInstanceDeletionProtection> for Service {
@@ -21,17 +20,6 @@ impl Handler<EnableEtcdInstanceDeletionProtection> for Service {
         request: EnableEtcdInstanceDeletionProtectionRequest,
     ) -> Result<EnableEtcdInstanceDeletionProtectionResponse, Error> {
         self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
-            if instance.spec.requests.deleting {
-                let id = &instance.id;
-                return Err(Error::new(
-                    Code::UnsupportedOperation,
-                    format!("Deletion protection cannot be turned on: the instance `{id}` is already being deleted."),
-                    format!("实例 `{id}` 正在删除，无法再开启删除保护。"),
-                ));
-            }
-            if instance.spec.requests.releasing {
-                return Err(being_released(&instance.id));
-            }
             instance.spec.meta.deletion_protection = true;
             Ok(())
         })

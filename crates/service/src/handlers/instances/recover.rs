@@ -14,11 +14,11 @@ use cetcd_core::{
 };
 use cetcd_store::{Compare, records};
 
-use super::{hibernation::require_awake, operations::require_unpaused};
 use crate::{
     Context, Handler, Service,
     changes::admission::{Intent, Rescue},
-    handlers::lookup::{being_deleted, time},
+    handlers::lookup::time,
+    states::refusal::being_restored,
 };
 
 impl Handler<RecoverEtcdInstance> for Service {
@@ -30,7 +30,6 @@ impl Handler<RecoverEtcdInstance> for Service {
     ) -> Result<RecoverEtcdInstanceResponse, Error> {
         if request.dry_run == Some(true) {
             let instance = self.visible(context, &request.instance_id)?;
-            self.require_members_awake(&instance)?;
             let status = self.view.status(&instance.id);
             return Ok(shown(context, &instance, status.as_deref()));
         }
@@ -40,11 +39,6 @@ impl Handler<RecoverEtcdInstance> for Service {
             self.require_view(current.revision).await?;
             let gate = Box::pin(self.gate(context, &current, Intent::Rescue(Rescue::Recover))).await?;
             let mut instance = gate.instance.clone();
-            if instance.spec.requests.deleting {
-                return Err(being_deleted(&instance.id));
-            }
-            require_unpaused(&instance)?;
-            require_awake(&instance)?;
             let status = self.view.status(&instance.id);
             if status.as_ref().is_some_and(|status| status.restore_under_way(&instance).is_some()) {
                 return Err(being_restored(&instance));
@@ -98,20 +92,6 @@ fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> Rec
 fn story(status: Option<&Status>) -> Reason {
     let story = status.and_then(|status| status.quorum.describe());
     story.unwrap_or_else(|| Fact::NothingToRecover.into())
-}
-
-/// The members may hold data from both the snapshot and the old cluster, so none of them is a survivor.
-fn being_restored(instance: &Instance) -> Error {
-    let id = &instance.id;
-    Error::new(
-        Code::OperationDenied,
-        format!(
-            "The instance `{id}` cannot be recovered by force, because a restore is replacing its data. If that restore cannot finish, restore another snapshot with `cetcd snapshot restore {id} NAME --replace`."
-        ),
-        format!(
-            "实例 `{id}` 的数据正被快照替换，无法强制恢复。若该恢复无法完成，请用 `cetcd snapshot restore {id} NAME --replace` 恢复其他快照。"
-        ),
-    )
 }
 
 /// Members that reject the login can look as if they had no quorum while they serve their clients.

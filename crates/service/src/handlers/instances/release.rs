@@ -29,7 +29,6 @@ use cetcd_store::{
 };
 
 use self::files::{Files, Member};
-use super::{hibernation::require_awake, operations::require_unpaused};
 use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, commit::store_error},
@@ -119,10 +118,7 @@ impl Service {
     async fn prepare_release(&self, context: &Context, instance: &Instance) -> Result<Prepared, Error> {
         let id = &instance.id;
         require_unclaimed(instance)?;
-        self.require_unchanging(instance)?;
-        require_awake(instance)?;
-        require_unpaused(instance)?;
-        self.require_paid(instance)?;
+        self.require_allowed(context, instance, &[])?;
         let status_key = records::status_key(id);
         let status = records::get::<Status>(self.store.as_ref(), &status_key).await;
         let status = status.map_err(|error| store_error("read a status", &error))?;
@@ -252,14 +248,5 @@ fn outdated(id: &InstanceId) -> Error {
         format!(
             "Checksum 与实例 `{id}` 当前的文件不符，其成员或证书可能已变更。实例未被移交，请重新发起移交以获取新文件。"
         ),
-    )
-}
-
-/// The refusal of every change after a release was confirmed.
-pub(crate) fn being_released(id: &InstanceId) -> Error {
-    Error::new(
-        Code::OperationDenied,
-        format!("The instance `{id}` is being released, and cetcd no longer changes it."),
-        format!("实例 `{id}` 正在移交，cetcd 不再对其执行变更。"),
     )
 }

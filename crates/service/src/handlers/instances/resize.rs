@@ -49,8 +49,7 @@ impl Handler<UpgradeEtcdInstance> for Service {
         if version == *status.as_ref().map_or(&instance.spec.cluster.version, |status| status.version(&instance.spec)) {
             return Ok(UpgradeEtcdInstanceResponse {});
         }
-        self.require_unchanging(&instance)?;
-        super::hibernation::require_awake(&instance)?;
+        self.require_allowed(context, &instance, &[])?;
         self.require_running(context, &instance)?;
         self.converge(context, &request.instance_id, TaskKind::UpgradeInstance, |instance| {
             // From what members run, which is not what was wanted where an upgrade failed. To try that again is another.

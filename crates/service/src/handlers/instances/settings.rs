@@ -23,7 +23,6 @@ use super::{parameters, pods};
 use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, converge::ChangeOptions},
-    handlers::lookup::being_deleted,
 };
 
 impl Handler<ModifyEtcdSettings> for Service {
@@ -54,11 +53,7 @@ impl Handler<ModifyEtcdSettings> for Service {
             if instance.spec.cluster.disk_size_gb < smallest {
                 return Err(shrinks(smallest));
             }
-            if instance.spec.requests.deleting && instance.spec != before {
-                Err(being_deleted(&instance.id))
-            } else {
-                Ok(())
-            }
+            Ok(())
         };
         let (id, kind) = (&request.instance_id, TaskKind::ModifyConfiguration);
         let options = || {

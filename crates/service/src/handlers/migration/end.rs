@@ -18,7 +18,7 @@ use super::denied;
 use crate::{
     Context, Handler, Service,
     changes::{admission::Intent, converge::ChangeOptions},
-    handlers::lookup::being_deleted,
+    states::refusal::too_late,
 };
 
 impl Handler<FinishEtcdMigration> for Service {
@@ -85,9 +85,6 @@ impl Service {
         supersedes: bool,
         change: impl Fn(&mut Instance) -> Result<(), Error> + Send + Sync,
     ) -> Result<(), Error> {
-        let change = |instance: &mut Instance| {
-            if instance.spec.requests.deleting { Err(being_deleted(&instance.id)) } else { change(instance) }
-        };
         self.retry(id, || async {
             let intent = if supersedes { Intent::Supersedes(Fact::OvertakenByMigration) } else { Intent::Change };
             let options = ChangeOptions { intent, ..ChangeOptions::default() };
@@ -145,12 +142,5 @@ fn not_ready(id: &InstanceId) -> Error {
         format!(
             "实例 `{id}` 的迁移尚未就绪，可用 `cetcd migrate status {id}` 查看原因。若源集群有成员已彻底丢失，请使用 `--force`（Force）。"
         ),
-    )
-}
-
-fn too_late(id: &InstanceId) -> Error {
-    denied(
-        format!("The migration of the instance `{id}` cannot be aborted, because its finish was already requested."),
-        format!("实例 `{id}` 已请求完成迁移，无法再中止。"),
     )
 }

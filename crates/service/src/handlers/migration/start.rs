@@ -20,10 +20,8 @@ use super::{denied, invalid, peers::Peers, preflight::Source, unfit};
 use crate::{
     Context, Handler, Service,
     changes::admission::Intent,
-    handlers::{
-        external::scope::only_for_external,
-        instances::{parameters, settings::too_short},
-    },
+    handlers::instances::{parameters, settings::too_short},
+    states::refusal::only_for_external,
 };
 
 impl Handler<StartEtcdMigration> for Service {
@@ -36,7 +34,6 @@ impl Handler<StartEtcdMigration> for Service {
         let id = &known.id;
         require_effects(context, id, &request)?;
         let attachment = known.spec.hosting.external().ok_or_else(|| only_for_external(id, "StartEtcdMigration"))?;
-        self.require_unchanging(&known)?;
         if self.view.status(id).is_none_or(|status| status.observed_generation == 0) {
             return Err(not_observed(id));
         }

@@ -17,9 +17,8 @@ use cetcd_store::{
 
 use super::describe::no_task;
 use crate::{
-    Context, Handler, Service,
-    changes::commit::store_error,
-    handlers::{lookup::being_deleted, monitoring::selection::ExtraWrites},
+    Context, Handler, Service, changes::commit::store_error, handlers::monitoring::selection::ExtraWrites,
+    states::refusal::is_committed,
 };
 
 impl Handler<CancelEtcdTask> for Service {
@@ -46,9 +45,6 @@ impl Service {
             return Err(has_ended(&task));
         }
         let current = self.stored(context, task.instance.as_str()).await?;
-        if current.value.spec.requests.deleting {
-            return Err(being_deleted(&task.instance));
-        }
         let status_key = records::status_key(&task.instance);
         let status: Option<Record<Status>> = records::get(self.store.as_ref(), &status_key).await.map_err(failed)?;
         let known_status = status.as_ref().map(|status| &status.value);
@@ -114,15 +110,6 @@ fn has_begun(task: &Task) -> Error {
         format!(
             "升级任务 `{id}` 无法取消：已有成员以新版本重启，而 etcd 数据不可降级。请等待升级完成。若新版本无法提供服务，将自动回滚。"
         ),
-    )
-}
-
-fn is_committed(task: &Task) -> Error {
-    let id = &task.id;
-    Error::new(
-        Code::OperationDenied,
-        format!("The restore `{id}` cannot be cancelled: it has started to replace the data. Wait for it to finish."),
-        format!("恢复任务 `{id}` 无法取消：已开始替换数据。请等待任务完成。"),
     )
 }
 

@@ -66,6 +66,7 @@ impl Service {
         let pair = pair.ok_or_else(invalid_ticket)?;
         let rights = self.accounts.rights(&pair, holder.source_ip);
         let context = Context {
+            action: None,
             request_id: holder.request_id,
             account: pair.account.clone(),
             user: pair.user.clone(),

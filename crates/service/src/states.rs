@@ -1,0 +1,169 @@
+//! The one check of whether an instance's state allows a request. See `docs/design/api.md#allowed-states`.
+
+pub(crate) mod refusal;
+
+use cetcd_api::{Action, Case, Error, State, States, Target};
+use cetcd_core::{
+    Instance, Status, Task,
+    condition::ConditionKind,
+    migration::{Goal, Migration},
+    task::TaskKind,
+};
+use serde::Serialize;
+use serde_json::Value;
+
+use crate::{Context, Handler, Screen, Service};
+
+/// The parameters that [`Case::LabelsOnly`] permits.
+const LABELS: &[&str] = &["InstanceId", "Name", "Description", "EnableDeleteCos"];
+
+/// Everything that an instance's states are derived from.
+#[derive(Clone, Copy)]
+struct Subject<'a> {
+    instance: &'a Instance,
+    status: &'a Status,
+    /// The open task that changes the instance.
+    task: Option<&'a Task>,
+}
+
+impl Subject<'_> {
+    fn is_in(self, state: State) -> bool {
+        let Self { instance, status, task } = self;
+        let spec = &instance.spec;
+        match state {
+            State::Hosted | State::External | State::Migrating | State::Finishing => self.hosting() == state,
+            State::Releasing => spec.requests.releasing,
+            State::Deleting => spec.requests.deleting,
+            State::Expired => status.isolated_since.is_some(),
+            State::Paused => spec.meta.pause.is_some(),
+            State::Busy | State::Waking | State::Restoring => self.activity() == Some(state),
+            State::Recovering => status.quorum.recovery().is_some(),
+            State::Halted => task.is_none() && status.halted(instance).is_some(),
+            State::Hibernating => spec.cluster.hibernate.is_some() && !status.is_dormant(),
+            State::Hibernated => spec.cluster.hibernate.is_some() && status.is_dormant(),
+        }
+    }
+
+    fn hosting(self) -> State {
+        match Migration::with_source(self.instance, self.status) {
+            _ if !self.instance.spec.hosting.is_hosted() => State::External,
+            Some(migration) if migration.goal == Goal::Finish => State::Finishing,
+            Some(_) => State::Migrating,
+            None => State::Hosted,
+        }
+    }
+
+    /// The state that the open task puts the instance in.
+    fn activity(self) -> Option<State> {
+        let Self { instance, status, task } = self;
+        let task = task.filter(|_| !instance.spec.requests.is_leaving())?;
+        let is_in_place = task.kind == TaskKind::RestoreRemoteSnapshot && task.generation > 1;
+        let is_committed = status.restore.under_way().is_some_and(|begun| !begun.is_reversible());
+        let is_closed = status.conditions.iter().any(|one| one.kind == ConditionKind::EndpointServing && !one.holds);
+        let awaits_endpoint = is_closed && status.restore_under_way(instance).is_none();
+        Some(if is_in_place && (is_committed || awaits_endpoint) {
+            State::Restoring
+        } else if status.hibernation.is_some() && instance.spec.cluster.hibernate.is_none() {
+            State::Waking
+        } else {
+            State::Busy
+        })
+    }
+
+    /// The first state that forbids a request. `applies` decides the cases that depend on the request.
+    fn obstacle(self, allowed: States, applies: &dyn Fn(Case) -> bool) -> Option<State> {
+        let holds = |case| match case {
+            Case::HibernationOpen => self.task.is_some_and(|task| task.kind == TaskKind::HibernateInstance),
+            Case::MigrationOpen => self.instance.spec.requests.migration.is_some(),
+            Case::RestoreChecked => self.status.restore_under_way(self.instance).is_none(),
+            _ => applies(case),
+        };
+        let mut forbidding = State::ALL.iter().copied().filter(|&state| !allowed.allows(state));
+        forbidding.find(|&state| self.is_in(state) && !allowed.cases(state).any(holds))
+    }
+}
+
+impl Screen for Service {
+    fn screen(&self, context: &Context, request: &impl Serialize) -> Result<(), Error> {
+        let Some(action) = context.action else { return Err(Error::internal()) };
+        let Target::Instance(parameter) = action.target else { return Ok(()) };
+        if State::ALL.iter().all(|&state| action.states.allows(state)) {
+            return Ok(());
+        }
+        self.screen_parameters(context, parameter, &serde_json::to_value(request).map_err(|_| Error::internal())?)
+    }
+}
+
+impl Service {
+    /// Runs an action for a caller that needs no decoding or authorization, such as a background task.
+    pub(crate) async fn perform<A: Action>(&self, context: &Context, request: A::Request) -> Result<A::Response, Error>
+    where
+        Self: Handler<A>,
+    {
+        let context = Context { action: Some(A::INFO), ..context.clone() };
+        self.screen(&context, &request)?;
+        Box::pin(Handler::<A>::handle(self, &context, request)).await
+    }
+
+    /// A case that the parameters do not decide is assumed here, and checked when the handler knows the change.
+    fn screen_parameters(&self, context: &Context, id_parameter: &str, parameters: &Value) -> Result<(), Error> {
+        let Some(instance) = parameters[id_parameter].as_str().and_then(|id| self.find(context, id)) else {
+            return Ok(());
+        };
+        let beyond_labels = beyond_labels(parameters);
+        let may_apply = |case| match case {
+            Case::LabelsOnly => beyond_labels.is_none(),
+            Case::NewInstance => !parameters["NewInstance"].is_null(),
+            Case::Preview => parameters["DryRun"] == true,
+            _ => true,
+        };
+        self.check_states(context, &instance, self.changing_task(&instance.id).as_deref(), &may_apply, beyond_labels)
+    }
+
+    /// Refuses the request if a state of `instance` forbids its action in every case.
+    pub(crate) fn require_possible(&self, context: &Context, instance: &Instance) -> Result<(), Error> {
+        self.require_allowed(context, instance, Case::ALL)
+    }
+
+    /// Refuses the request unless every state of `instance` allows it. `cases` are those that the request meets.
+    pub(crate) fn require_allowed(&self, context: &Context, instance: &Instance, cases: &[Case]) -> Result<(), Error> {
+        self.require_allowed_during(context, instance, self.changing_task(&instance.id).as_deref(), cases)
+    }
+
+    /// Like [`Self::require_allowed`], for a caller that has read the open task itself.
+    pub(crate) fn require_allowed_during(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        task: Option<&Task>,
+        cases: &[Case],
+    ) -> Result<(), Error> {
+        self.check_states(context, instance, task, &|case| cases.contains(&case), None)
+    }
+
+    fn check_states(
+        &self,
+        context: &Context,
+        instance: &Instance,
+        task: Option<&Task>,
+        applies: &dyn Fn(Case) -> bool,
+        beyond_labels: Option<&str>,
+    ) -> Result<(), Error> {
+        let Some(action) = context.action else {
+            // Outside an action, the service may change only its own records.
+            return if applies(Case::RecordsOnly) { Ok(()) } else { Err(Error::internal()) };
+        };
+        let status = self.view.status(&instance.id).unwrap_or_default();
+        let subject = Subject { instance, status: &status, task };
+        let obstacle = subject.obstacle(action.states, applies);
+        obstacle.map_or(Ok(()), |state| Err(subject.refusal(state, action.name, beyond_labels)))
+    }
+}
+
+/// The first parameter that rules out [`Case::LabelsOnly`].
+fn beyond_labels(parameters: &Value) -> Option<&str> {
+    // Some SDKs send such values for parameters that the caller did not set.
+    let is_default = |value: &Value| value.is_null() || *value == false || value.as_array().is_some_and(Vec::is_empty);
+    let mut given = parameters.as_object().into_iter().flatten();
+    given.find(|(name, value)| !LABELS.contains(&name.as_str()) && !is_default(value)).map(|(name, _)| name.as_str())
+}

@@ -1,0 +1,206 @@
+//! The error for each state that forbids a request. Nothing here decides whether a request is allowed.
+
+use cetcd_api::{Code, Error, State};
+use cetcd_core::{Instance, InstanceId, Task, external::LABEL, reason::Reason};
+use jiff::Timestamp;
+
+use super::Subject;
+
+impl Subject<'_> {
+    /// The instance must be in `state`. `parameter` is the first one in the request that is not a label.
+    pub(super) fn refusal(self, state: State, action: &str, parameter: Option<&str>) -> Error {
+        let Self { instance, status, task } = self;
+        let id = &instance.id;
+        match (state, action) {
+            (State::Hosted, _) => only_for_external(id, action),
+            (State::External, "RestoreEtcdSnapshot") => in_place(id),
+            (State::External, "ReleaseEtcdInstance") => not_released(id),
+            (State::External, "ModifyEtcdAttribute") => {
+                not_for_external(id, &format!("`{}`", parameter.unwrap_or(action)))
+            }
+            (State::External, _) => not_for_external(id, action),
+            (State::Finishing, "AbortEtcdMigration") => too_late(id),
+            (State::Migrating | State::Finishing, _) => being_migrated(id, action),
+            (State::Releasing, _) => being_released(id),
+            (State::Deleting, "EnableEtcdInstanceDeletionProtection") => too_late_to_protect(id),
+            (State::Deleting, _) => being_deleted(id),
+            (State::Expired, _) => expired(id),
+            (State::Paused, _) => {
+                instance.spec.meta.pause.as_ref().map_or_else(Error::internal, |pause| paused(id, pause.since))
+            }
+            (State::Restoring, "RecoverEtcdInstance") => being_restored(instance),
+            (State::Restoring, "CancelEtcdTask") => task.map_or_else(Error::internal, is_committed),
+            (State::Busy | State::Waking | State::Restoring, _) => task.map_or_else(Error::internal, busy),
+            (State::Recovering, _) => being_recovered(id, action),
+            (State::Halted, _) => status.halted(instance).map_or_else(Error::internal, |halt| halted(id, &halt.reason)),
+            (State::Hibernating | State::Hibernated, _) => hibernated(id),
+        }
+    }
+}
+
+/// The refusal of an action for external clusters when the instance is hosted.
+pub(crate) fn only_for_external(id: &InstanceId, action: &str) -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        format!(
+            "{action} applies only to external clusters. cetcd hosts the instance `{id}` and manages it automatically."
+        ),
+        format!("{action} 仅适用于外部集群。实例 `{id}` 由 cetcd 托管并自动管理。"),
+    )
+}
+
+fn not_for_external(id: &InstanceId, what: &str) -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        format!(
+            "The instance `{id}` is {LABEL}, and {what} applies only to instances that cetcd hosts. Use the tool that runs the cluster."
+        ),
+        format!(
+            "实例 `{id}` 是外部集群，不会自动修复，而 {what} 仅适用于由 cetcd 托管的实例。请使用部署该集群的工具。"
+        ),
+    )
+}
+
+fn not_released(id: &InstanceId) -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        format!(
+            "The instance `{id}` is {LABEL}, so it already runs without cetcd and ReleaseEtcdInstance does not apply. To detach it, run `cetcd delete {id}`."
+        ),
+        format!(
+            "实例 `{id}` 是外部集群，本来就不依赖 cetcd 运行，因此 ReleaseEtcdInstance 不适用。如需解除接入，请执行 `cetcd delete {id}`。"
+        ),
+    )
+}
+
+fn in_place(id: &InstanceId) -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        format!(
+            "The instance `{id}` is {LABEL}, so cetcd does not replace its data. Restore into a new instance with `--new NAME` (NewInstance), or get the file with `cetcd snapshot download`."
+        ),
+        format!(
+            "实例 `{id}` 是外部集群，不会自动修复，cetcd 不会替换其数据。请用 `--new NAME`（即 NewInstance）恢复到新实例，或用 `cetcd snapshot download` 获取快照文件。"
+        ),
+    )
+}
+
+fn being_migrated(id: &InstanceId, name: &str) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is being migrated, and {name} is refused until the migration ends. See `cetcd migrate status {id}`."
+        ),
+        format!("实例 `{id}` 正在迁移，迁移结束之前无法执行 {name}。请查看 `cetcd migrate status {id}`。"),
+    )
+}
+
+pub(crate) fn too_late(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The migration of the instance `{id}` cannot be aborted, because its finish was already requested."),
+        format!("实例 `{id}` 已请求完成迁移，无法再中止。"),
+    )
+}
+
+fn being_deleted(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` is being deleted."),
+        format!("实例 `{id}` 正在删除。"),
+    )
+}
+
+fn too_late_to_protect(id: &InstanceId) -> Error {
+    Error::new(
+        Code::UnsupportedOperation,
+        format!("Deletion protection cannot be turned on: the instance `{id}` is already being deleted."),
+        format!("实例 `{id}` 正在删除，无法再开启删除保护。"),
+    )
+}
+
+fn being_released(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` is being released, and cetcd no longer changes it."),
+        format!("实例 `{id}` 正在移交，cetcd 不再对其执行变更。"),
+    )
+}
+
+fn hibernated(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` is hibernated. Wake it first: `cetcd wake {id}` (WakeEtcdInstance)."),
+        format!("实例 `{id}` 正在休眠，请先执行 `cetcd wake {id}`（WakeEtcdInstance）将其唤醒。"),
+    )
+}
+
+fn paused(id: &InstanceId, since: Timestamp) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` has been paused since {since}. Resume it first: `cetcd resume {id}`."),
+        format!("实例 `{id}` 已于 {since} 暂停托管，请先执行 `cetcd resume {id}`。"),
+    )
+}
+
+/// The members may hold data from both the snapshot and the old cluster, so none of them is a survivor.
+pub(crate) fn being_restored(instance: &Instance) -> Error {
+    let id = &instance.id;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` cannot be recovered by force, because a restore is replacing its data. If that restore cannot finish, restore another snapshot with `cetcd snapshot restore {id} NAME --replace`."
+        ),
+        format!(
+            "实例 `{id}` 的数据正被快照替换，无法强制恢复。若该恢复无法完成，请用 `cetcd snapshot restore {id} NAME --replace` 恢复其他快照。"
+        ),
+    )
+}
+
+pub(crate) fn is_committed(task: &Task) -> Error {
+    let id = &task.id;
+    Error::new(
+        Code::OperationDenied,
+        format!("The restore `{id}` cannot be cancelled: it has started to replace the data. Wait for it to finish."),
+        format!("恢复任务 `{id}` 无法取消：已开始替换数据。请等待任务完成。"),
+    )
+}
+
+fn expired(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The prepaid period of the instance `{id}` has expired, and clients are blocked. Renew it with RenewEtcdInstance to restore access."
+        ),
+        format!("实例 `{id}` 的预付费已到期，客户端已无法连接。请通过 RenewEtcdInstance 续费以恢复访问。"),
+    )
+}
+
+fn busy(task: &Task) -> Error {
+    let (id, kind, task) = (&task.instance, task.type_name(), &task.id);
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
+        ),
+        format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
+    )
+}
+
+fn being_recovered(id: &InstanceId, action: &str) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` is in a forced recovery, and {action} is refused until it serves clients again. See `cetcd status {id}`."
+        ),
+        format!("实例 `{id}` 正在强制恢复，恢复服务之前无法执行 {action}。请查看 `cetcd status {id}`。"),
+    )
+}
+
+fn halted(id: &InstanceId, reason: &Reason) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!("The instance `{id}` cannot be changed, because it has no cluster: {}.", reason.english()),
+        format!("实例 `{id}` 没有可运行的集群，无法变更：{}。", reason.chinese()),
+    )
+}
