@@ -6,7 +6,8 @@ action! {
     /// Managed condition shows when the pause has taken effect.
     changes PauseEtcdInstance in "etcd" {
         access: Write on Instance("InstanceId"),
-        states: RECORDS except [External, Deleting, Expired],
+        // A restore or a recovery keeps clients out, and a pause would stop it before it lets them in again.
+        states: RECORDS except [External, Deleting, Expired, Restoring, Recovering],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
         request: PauseEtcdInstanceRequest {

@@ -21,7 +21,7 @@ pub(super) fn pause(inputs: &Inputs<'_>) -> Option<Plan> {
     certificates::revoke(inputs).or_else(|| Some(Plan::wait(None, why_paused(pause))))
 }
 
-/// Blocks the clients of an expired instance, and admits them again after its renewal.
+/// Blocks the clients of an expired instance, and admits clients again after a renewal or a finished recovery.
 fn follow_lease(inputs: &Inputs<'_>) -> Option<Plan> {
     let Inputs { instance, status, observed, .. } = *inputs;
     let endpoint = &observed.endpoint;
@@ -31,8 +31,8 @@ fn follow_lease(inputs: &Inputs<'_>) -> Option<Plan> {
         return is_open.then(|| close.because(Fact::LeaseEnded { at }));
     }
     // Apart from isolation, only a recovery leaves an open endpoint without backends.
-    let was_isolated = inputs.policies.isolate_expired && endpoint.routed && endpoint.backends.is_empty();
-    if !was_isolated || status.quorum.recovery().is_some() || status.restore_under_way(instance).is_some() {
+    let is_blocked = endpoint.routed && endpoint.backends.is_empty();
+    if !is_blocked || status.quorum.recovery().is_some() || status.restore_under_way(instance).is_some() {
         return None;
     }
     let backends = serving_clients(status, observed, inputs.cluster_id());

@@ -29,6 +29,7 @@ impl Subject<'_> {
                 instance.spec.meta.pause.as_ref().map_or_else(Error::internal, |pause| paused(id, pause.since))
             }
             (State::Restoring, "RecoverEtcdInstance") => being_restored(instance),
+            (State::Restoring, "PauseEtcdInstance") => would_stay_closed(id),
             (State::Restoring, "CancelEtcdTask") => task.map_or_else(Error::internal, is_committed),
             (State::Busy | State::Waking | State::Restoring, _) => task.map_or_else(Error::internal, busy),
             (State::Recovering, _) => being_recovered(id, action),
@@ -184,6 +185,18 @@ fn busy(task: &Task) -> Error {
             "The instance `{id}` is being changed by the task `{task}` ({kind}). Wait for the task to finish. DescribeEtcdTasks shows its progress."
         ),
         format!("实例 `{id}` 正在执行任务 `{task}`（{kind}），请等待其结束，可通过 DescribeEtcdTasks 查看。"),
+    )
+}
+
+fn would_stay_closed(id: &InstanceId) -> Error {
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The instance `{id}` cannot be paused while a restore replaces its data, because its endpoint would stay closed. Pause it after the restore. See `cetcd tasks {id}`."
+        ),
+        format!(
+            "实例 `{id}` 的数据正被快照替换，此时暂停托管会使入口一直关闭。请在恢复结束后再暂停，可用 `cetcd tasks {id}` 查看进度。"
+        ),
     )
 }
 

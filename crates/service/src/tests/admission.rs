@@ -9,7 +9,7 @@ use cetcd_api::actions::{
 use cetcd_core::{
     condition::{self, ConditionKind},
     reason::Fact,
-    status::{Halt, Lack, RestoreState, Restoring},
+    status::{Halt, Lack, RestoreState, Restored, Restoring},
     task::TaskKind,
 };
 
@@ -104,6 +104,26 @@ async fn recovery_does_not_interrupt_a_restore_that_replaces_data() {
     let request = RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(false) };
     let text = refusal(bench.ask::<RecoverEtcdInstance>(request).await, Code::OperationDenied);
     assert!(text.contains("cetcd snapshot restore"), "{text}");
+}
+
+#[tokio::test]
+async fn pause_is_refused_from_the_commit_until_the_endpoint_reopens() {
+    let (bench, id, _) = backed_up().await;
+    restore(&bench, &id).await.unwrap();
+    let wanted = bench.instance(&id).await.spec.requests.restore.unwrap().id;
+    let begun = |committed| Status {
+        restore: RestoreState::UnderWay(Restoring { id: wanted.clone(), committed, ..Restoring::default() }),
+        ..running(3)
+    };
+    let checked =
+        Status { restored: Some(Restored { id: wanted.clone(), at: at(1), left_behind: Vec::new() }), ..running(3) };
+    let closed = failing(checked.clone(), ConditionKind::EndpointServing, Fact::EndpointClosed);
+    let send = |action: &'static str| external::send(&bench, &id, action, serde_json::json!({}));
+    for (status, is_accepted) in [(begun(false), true), (begun(true), false), (closed, false), (checked, true)] {
+        bench.set_status(&id, &status).await;
+        assert_eq!(send("PauseEtcdInstance").await.is_ok(), is_accepted, "{status:?}");
+        send("ResumeEtcdInstance").await.unwrap();
+    }
 }
 
 #[tokio::test]

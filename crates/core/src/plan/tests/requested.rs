@@ -110,6 +110,13 @@ fn a_member_of_a_paused_instance_stays_down() {
 }
 
 #[test]
+fn pause_right_after_a_recovery_still_admits_clients() {
+    let mut world = paused();
+    let backends = std::mem::take(&mut world.2.endpoint.backends);
+    assert_eq!(decided(&world), Step::Act(Action::ServeEndpoint { backends, public: None }));
+}
+
+#[test]
 fn a_pause_keeps_no_public_address_open_that_has_to_be_closed() {
     let mut world = paused();
     let route = PublicRoute { listen: client(9), allowed: Vec::new() };

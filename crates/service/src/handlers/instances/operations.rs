@@ -17,9 +17,13 @@ use cetcd_core::{
     operation::{Operation, OperationKind, Pause},
     task::TaskKind,
 };
+use cetcd_store::{Compare, Store, records};
 use jiff::Timestamp;
 
-use crate::{Context, Handler, Service};
+use crate::{
+    Context, Handler, Service,
+    changes::{commit::store_error, converge::ChangeOptions},
+};
 
 /// Lines of a log where the request names no number.
 const DEFAULT_LINES: usize = 100;
@@ -32,15 +36,27 @@ impl Handler<PauseEtcdInstance> for Service {
         request: PauseEtcdInstanceRequest,
     ) -> Result<PauseEtcdInstanceResponse, Error> {
         let since = Timestamp::from_second(context.now.as_second()).unwrap_or(context.now);
-        self.converge(context, &request.instance_id, TaskKind::ModifyAttribute, |instance| {
+        let change = |instance: &mut Instance| {
             let pause = instance.spec.meta.pause.get_or_insert(Pause { since, note: String::new() });
             if let Some(note) = &request.note {
                 pause.note.clone_from(note);
             }
             Ok(())
+        };
+        let id = self.visible(context, &request.instance_id)?.id.clone();
+        self.retry(id.as_str(), || async {
+            // A restore may pass its point of no return at any moment, so the checked status must still be the stored one.
+            let key = records::status_key(&id);
+            let status = self.store.get(&key).await.map_err(|error| store_error("read a status", &error))?;
+            let revision = status.map_or(0, |entry| entry.mod_revision);
+            self.require_view(revision).await?;
+            let mut options = ChangeOptions::default();
+            options.extra.when.push(Compare::mod_revision(key, revision));
+            let is_written =
+                self.try_converge(context, id.as_str(), TaskKind::ModifyAttribute, &change, options).await?;
+            Ok(is_written.then_some(PauseEtcdInstanceResponse {}))
         })
-        .await?;
-        Ok(PauseEtcdInstanceResponse {})
+        .await
     }
 }
 
