@@ -118,7 +118,7 @@ pub fn of_user_ca(id: &InstanceId, issued: &Issued, now: Timestamp) -> (Reason, 
     (fact.into(), if is_urgent { Severity::Critical } else { Severity::Warning })
 }
 
-pub(crate) fn user_ca_not_valid(id: &InstanceId, Validity { from, until }: Validity) -> Fact {
+pub fn user_ca_not_valid(id: &InstanceId, Validity { from, until }: Validity) -> Fact {
     Fact::UserCaNotValid { from, until, instance: id.to_string() }
 }
 

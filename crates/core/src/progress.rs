@@ -39,6 +39,8 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         StepName::BackupReplaced => restored(instance, status) || restore::is_backup_settled(instance, status),
         StepName::RestoreEtcd => restored(instance, status) || restore::is_swapped(instance, status, observed),
         StepName::CheckEtcd => restored(instance, status),
+        // Stopped members load the CAs when they wake.
+        StepName::TrustAuthority | StepName::IssueCredentials if status.is_asleep() => true,
         StepName::TrustAuthority => {
             status.rotation.begun >= instance.spec.requests.credentials.rotations && !status.any_to_trust_another()
         }

@@ -48,7 +48,7 @@ action! {
     /// overlap period, both the old credentials and the new ones from DescribeEtcdCredentials are valid.
     changes RotateEtcdCredentials in "etcd" {
         access: Secret on Instance("InstanceId"),
-        states: CHANGE and [Busy, Waking, Restoring] if ExpiredCa and [Hibernating, Hibernated] if HibernationOpen,
+        states: CHANGE and [Busy, Waking, Restoring, Hibernating, Hibernated] if ExpiredCa,
         effects: [CHOOSES_CA by ["ClientCa"]],
         extension: true,
         errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],

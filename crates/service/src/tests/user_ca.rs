@@ -55,3 +55,22 @@ async fn only_an_expired_ca_is_replaced_during_an_open_task() {
     rotate(&world, &Context { now: context().now + DAY * 2, ..context() }, next).await.unwrap();
     assert_eq!(world.bench.instance(&world.id).await.spec.requests.credentials.rotations, 2);
 }
+
+#[tokio::test]
+async fn ca_that_expired_in_hibernation_is_replaced_before_the_wake() {
+    let (later, wake) =
+        (Context { now: context().now + DAY * 2, ..context() }, cetcd_api::find("WakeEtcdInstance").unwrap());
+    for next in [json!({ "ClientCa": input() }), json!({ "GeneratedCa": true })] {
+        let world = World::new().await;
+        world.prepare("RotateEtcdCredentials", &json!({ "ClientCa": input_for(DAY) })).await;
+        world.finish_task().await;
+        states::enter(&world, cetcd_api::State::Hibernated).await;
+        assert!(refusal(rotate(&world, &context(), next.clone()).await, Code::OperationDenied).contains("cetcd wake"));
+        assert!(
+            refusal(world.send(&later, wake, &json!({})).await, Code::OperationDenied).contains("credentials rotate")
+        );
+        rotate(&world, &later, next).await.unwrap();
+        world.finish_task().await;
+        world.send(&later, wake, &json!({})).await.unwrap();
+    }
+}

@@ -9,8 +9,10 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
+    expiry::user_ca_not_valid,
     hibernation::{Hibernate, is_hibernated},
     progress::phase,
+    reason::Reason,
     status::Phase,
     task::TaskKind,
 };
@@ -54,6 +56,7 @@ impl Handler<WakeEtcdInstance> for Service {
         context: &Context,
         request: WakeEtcdInstanceRequest,
     ) -> Result<WakeEtcdInstanceResponse, Error> {
+        self.require_valid_ca(context, &request.instance_id).await?;
         self.switch(context, &request.instance_id, TaskKind::WakeInstance, |instance| {
             instance.spec.cluster.hibernate = None;
             Ok(())
@@ -77,6 +80,23 @@ impl Service {
             Ok(self.try_converge(context, id, kind, &change, options).await?.then_some(()))
         })
         .await
+    }
+
+    /// Refuses a wake that could not finish, because no member is started while a user's CA is not valid.
+    async fn require_valid_ca(&self, context: &Context, id: &str) -> Result<(), Error> {
+        let instance = self.stored(context, id).await?.value;
+        let is_dormant = self.view.status(&instance.id).is_some_and(|status| status.is_dormant());
+        if instance.spec.cluster.hibernate.is_none() || !is_dormant {
+            return Ok(());
+        }
+        let validity = self.supplied_ca(&instance).await?.map(|ca| ca.validity);
+        let Some(validity) = validity.filter(|validity| !validity.holds(context.now)) else { return Ok(()) };
+        let reason = Reason::from(user_ca_not_valid(&instance.id, validity));
+        Err(Error::new(
+            Code::OperationDenied,
+            format!("The instance `{id}` cannot wake: {}. Then wake it again.", reason.english()),
+            format!("实例 `{id}` 无法唤醒：{}，然后再次唤醒。", reason.chinese()),
+        ))
     }
 
     /// Refuses an unhealthy cluster, which might not start again. Admission decides about an open task.
