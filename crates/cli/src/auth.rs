@@ -19,7 +19,7 @@ use super::{
 };
 
 /// Where the password is read from before anybody is asked.
-const VARIABLE: &str = "CETCD_ROOT_PASSWORD";
+pub const VARIABLE: &str = "CETCD_ROOT_PASSWORD";
 
 /// etcd's own authentication.
 #[derive(Debug, Subcommand)]

@@ -5,19 +5,21 @@ mod all;
 use anyhow::{Context, Result, bail};
 use cetcd_api::{
     actions::{
-        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, RestoreEtcdSnapshotRequest, ScanEtcdBackupsRequest,
+        DeleteEtcdInstanceRequest, DescribeEtcdBackupsRequest, DescribeEtcdHealthSummaryRequest,
+        RestoreEtcdSnapshotRequest, ScanEtcdBackupsRequest,
     },
     structures::{EtcdBackup, EtcdCaInput, EtcdRestoreTarget},
 };
-use cetcd_core::shell::quote;
+use cetcd_core::{InstanceId, next_step::NextStep, shell::quote};
 
 use super::{
-    Global,
+    Global, auth,
     ca_files::CaFiles,
     change,
     client::{Client, Error, filter},
     names,
     output::{Format, inform, say},
+    password,
     snapshot::{backup_overview, show},
     stored,
 };
@@ -64,6 +66,10 @@ pub struct Restore {
     subnets: Vec<String>,
     #[command(flatten)]
     client_ca: CaFiles,
+    /// Read root's password at the time of the snapshot from standard input instead of CETCD_ROOT_PASSWORD. Needed only
+    /// without client certificates, and only if the original instance is deleted or does not have it stored
+    #[arg(long, requires = "new", conflicts_with_all = ["all", "replace"])]
+    password_stdin: bool,
     /// Replace the instance's data. Required for an in-place restore of one instance
     #[arg(long, conflicts_with = "new")]
     replace: bool,
@@ -87,6 +93,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
              with --new NAME"
         );
     }
+    let root_password = root_password(wanted)?;
     let here = Client::open(global)?;
     names::include_deleted(&here, id)?;
     let there = wanted.into_region.as_deref().map(|region| here.in_region(region));
@@ -109,12 +116,13 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
             inform!("{id}: the newest good snapshot is {name}");
         }
         let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
-        let restored = here.call(&request(wanted, id, &name, client_ca.clone()))?.instance_id.clone();
+        let restored =
+            here.call(&request(wanted, id, &name, client_ca.clone(), root_password.clone()))?.instance_id.clone();
         let outcome = change::wait_with_bar(there, &restored, &wanted.wait, &before, &stored::bar(0), |bar| {
             if let Some(transfer) = &backup_overview(there, &restored)?.restoring {
                 show(bar, transfer.transferred_bytes, transfer.expected_bytes);
             }
-            Ok(())
+            if wanted.new.is_some() { require_login(there, &restored) } else { Ok(()) }
         });
         match outcome {
             Ok(()) if global.output == Format::Table => return say!("{restored}"),
@@ -131,7 +139,35 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
     }
 }
 
-fn request(wanted: &Restore, id: &str, name: &str, client_ca: Option<EtcdCaInput>) -> RestoreEtcdSnapshotRequest {
+fn root_password(wanted: &Restore) -> Result<Option<String>> {
+    match wanted.new {
+        None => Ok(None),
+        Some(_) if wanted.password_stdin => password::existing_from_stdin().map(Some),
+        Some(_) => Ok(password::from_variable(auth::VARIABLE)?.filter(|password| !password.is_empty())),
+    }
+}
+
+/// Fails if the restore waits for root's password. A caller who may not read the instance's health keeps waiting.
+fn require_login(client: &Client, id: &str) -> Result<()> {
+    let request = DescribeEtcdHealthSummaryRequest { instance_ids: Some(vec![id.to_owned()]) };
+    let (Ok(summary), Some(id)) = (client.call(&request), InstanceId::parse(id)) else { return Ok(()) };
+    let command = NextStep::SupplyPassword.command(&id);
+    if summary.instances.iter().flatten().any(|instance| instance.next_command == command) {
+        bail!(
+            "the new instance {id} rejects cetcd's login as root. Run `{command}` with the password that root had when \
+             the snapshot was taken. The restore then continues"
+        );
+    }
+    Ok(())
+}
+
+fn request(
+    wanted: &Restore,
+    id: &str,
+    name: &str,
+    client_ca: Option<EtcdCaInput>,
+    root_password: Option<String>,
+) -> RestoreEtcdSnapshotRequest {
     let new_instance = wanted.new.as_ref().map(|new| EtcdRestoreTarget {
         name: new.clone(),
         region: wanted.into_region.clone(),
@@ -146,7 +182,13 @@ fn request(wanted: &Restore, id: &str, name: &str, client_ca: Option<EtcdCaInput
         ..Default::default()
     });
     let skip_backup = new_instance.is_none().then_some(wanted.skip_backup);
-    RestoreEtcdSnapshotRequest { instance_id: id.into(), snapshot_name: name.into(), new_instance, skip_backup }
+    RestoreEtcdSnapshotRequest {
+        instance_id: id.into(),
+        snapshot_name: name.into(),
+        new_instance,
+        skip_backup,
+        root_password,
+    }
 }
 
 /// Registers snapshots that are newer than the service's records, so that the newest one is not overlooked. A dry run

@@ -228,7 +228,7 @@ async fn observe_runtime(world: &World, instance: &Instance, memory: &mut Memory
 /// take them. They are given even where the certificate is enough, which the members decide.
 async fn pass_passwords(world: &World, instance: &Instance, memory: &mut Memory) -> Result<()> {
     // The desired state may name no password though root has one that is stored: its task was cancelled.
-    if instance.spec.cluster.auth.password_generation == 0 && !memory.was_refused {
+    if !instance.spec.may_have_root_passwords() && !memory.was_refused {
         return Ok(());
     }
     let (store, reader) = (world.store.as_ref(), world.reader.as_ref());

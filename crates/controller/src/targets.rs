@@ -50,7 +50,7 @@ impl StoredTargets {
     async fn load(&self, instance: &Instance) -> Result<Option<Arc<Certificates>>> {
         let (id, store) = (&instance.id, self.store.as_ref());
         // On the leader, observation keeps the passwords current.
-        if instance.spec.cluster.auth.password_generation > 0 && self.leadership.epoch().is_none() {
+        if instance.spec.may_have_root_passwords() && self.leadership.epoch().is_none() {
             load_passwords(store, &self.sealer, self.reader.as_ref(), id, &mut None).await?;
         }
         if !instance.spec.cluster.security.https {

@@ -159,8 +159,13 @@ impl Client {
     /// Restores a snapshot in place without a safety backup.
     pub(crate) async fn restore_without_backup(&self, id: &InstanceId, name: &str) -> Result<(), Error> {
         let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
-        let request =
-            api::RestoreEtcdSnapshotRequest { instance_id, snapshot_name, new_instance: None, skip_backup: Some(true) };
+        let request = api::RestoreEtcdSnapshotRequest {
+            instance_id,
+            snapshot_name,
+            new_instance: None,
+            skip_backup: Some(true),
+            root_password: None,
+        };
         self.call::<api::RestoreEtcdSnapshot>(request).await.map(drop)
     }
 
@@ -360,7 +365,13 @@ impl Client {
         new_instance: Option<EtcdRestoreTarget>,
     ) -> Result<InstanceId, Error> {
         let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
-        let request = api::RestoreEtcdSnapshotRequest { instance_id, snapshot_name, new_instance, skip_backup: None };
+        let request = api::RestoreEtcdSnapshotRequest {
+            instance_id,
+            snapshot_name,
+            new_instance,
+            skip_backup: None,
+            root_password: None,
+        };
         parse(&self.call::<api::RestoreEtcdSnapshot>(request).await?.instance_id)
     }
 

@@ -214,6 +214,10 @@ action! {
             /// Skips the backup of the current data before an in-place restore, for example because that data is
             /// unreadable.
             "SkipBackup" skip_backup: Option<bool> => example("false");
+            /// The password that the etcd user root had when the snapshot was taken, 1 to 72 characters. Only with
+            /// `NewInstance`. cetcd needs it if the instance takes no client certificates, authentication was on, and
+            /// the original instance is deleted or does not have the password stored. No password is changed.
+            "RootPassword" root_password: Option<String> => length(1, 72), sensitive(), example("123");
         }
         response: RestoreEtcdSnapshotResponse {
             /// ID of the instance being restored: the original instance or the new one.

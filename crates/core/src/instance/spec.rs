@@ -297,6 +297,13 @@ impl Spec {
         self.hosting.external().or_else(|| self.requests.migration.as_ref().map(|migration| &migration.source))
     }
 
+    /// Whether passwords of root may be stored. A restored copy can have some that its owner never set.
+    pub fn may_have_root_passwords(&self) -> bool {
+        let is_restored_without_certificates =
+            self.requests.restore.is_some() && !self.cluster.security.client_cert_auth;
+        self.cluster.auth.password_generation > 0 || is_restored_without_certificates
+    }
+
     /// The bytes that one member may keep on disk.
     pub fn disk_limit_bytes(&self) -> u64 {
         u64::from(self.cluster.disk_size_gb) * 1_000_000_000

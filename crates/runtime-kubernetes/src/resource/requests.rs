@@ -166,7 +166,7 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
     match (spec.auth.as_ref().map(|auth| auth.enabled), has.auth.enabled == Some(true)) {
         (Some(true), is_on) if new_password.is_some() || !is_on => {
             // An open task may be waiting for the password of a root user that already exists.
-            let timing = if is_on { Timing::Early } else { Timing::Idle };
+            let timing = if is_on || instance.spec.may_have_root_passwords() { Timing::Early } else { Timing::Idle };
             add(timing, "ModifyEtcdAttribute", json!({ "EnableAuth": true, "Password": new_password }));
         }
         (Some(false), true) => add(Timing::Idle, "DisableEtcdAuth", json!({})),

@@ -198,7 +198,8 @@ impl Service {
         let newest = self.import_versions(&there, target)?.into_iter().next();
         let version = newest.ok_or_else(|| messages::no_version(None))?;
         let spec = self.spec_of(&there, target, Origins { version, bytes: 0, like: None }, None)?;
-        let wanted = Wanted { spec, backup_password: None, watch: Watch::Unwatched, client_ca: None };
+        let wanted =
+            Wanted { spec, backup_password: None, watch: Watch::Unwatched, client_ca: None, root_passwords: None };
         let outcome = dry_run::check(self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot)).await;
         if outcome.code() == Code::DryRunOperation { Ok(wanted.spec) } else { Err(outcome) }
     }
@@ -255,7 +256,13 @@ impl Service {
             .delete(import.key())
             .then(records::put_snapshot(&snapshot))
             .then(published.put_key);
-        let wanted = Wanted { spec: instance.spec, backup_password: None, watch: Watch::Unwatched, client_ca: None };
+        let wanted = Wanted {
+            spec: instance.spec,
+            backup_password: None,
+            watch: Watch::Unwatched,
+            client_ca: None,
+            root_passwords: None,
+        };
         let prepared = Prepared { id: instance.id, txn };
         let id = self.create_with(&there, &wanted, TaskKind::RestoreRemoteSnapshot, Some(&prepared)).await?;
         let imported = EtcdImport {

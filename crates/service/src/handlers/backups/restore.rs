@@ -15,6 +15,7 @@ use cetcd_core::{
     plan::restore::would_back_up,
     task::TaskKind,
 };
+use cetcd_store::{passwords::RootPasswords, records};
 
 use super::{
     snapshots::{not_found, not_taken},
@@ -24,6 +25,7 @@ use crate::{
     Context, Handler, Service,
     changes::{
         admission::{Intent, Rescue},
+        commit::store_error,
         converge::ChangeOptions,
     },
     handlers::{
@@ -59,6 +61,8 @@ impl Handler<RestoreEtcdSnapshot> for Service {
             client_ca = self.ca_of_new_instance(&there, target.client_ca.as_ref(), "NewInstance.ClientCa")?;
             // The copy gets a new ID, so no statement about the source will apply to it.
             context.require_effect(Effect::COPIES_DATA, &context.instance(source.as_str()))?;
+        } else if request.root_password.is_some() {
+            return Err(Error::missing_parameter("NewInstance"));
         }
         let name = &request.snapshot_name;
         let snapshot = self.permitted(context, &source, name)?;
@@ -82,7 +86,10 @@ impl Handler<RestoreEtcdSnapshot> for Service {
                 self.restore_in_place(context, &source, contents, &restore).await?;
                 source
             }
-            Some(target) => self.restore_to_new(context, target, contents, restore, client_ca).await?,
+            Some(target) => {
+                self.restore_to_new(context, target, contents, restore, client_ca, request.root_password.as_deref())
+                    .await?
+            }
         };
         Ok(RestoreEtcdSnapshotResponse { instance_id: instance_id.into() })
     }
@@ -201,6 +208,7 @@ impl Service {
         contents: &Contents,
         restore: Restore,
         client_ca: Option<RequestedCa>,
+        root_password: Option<&str>,
     ) -> Result<InstanceId, Error> {
         let there = self.destination(context, target)?;
         let like = self.original(context, &restore.source, contents);
@@ -208,6 +216,7 @@ impl Service {
             || like.as_ref().map_or_else(|| self.version_for(contents), |spec| spec.cluster.version.clone());
         let version = self.requested_version(target)?.unwrap_or_else(inherited);
         check_version(contents, &version)?;
+        let source = restore.source.clone();
         let spec = self.spec_of(&there, target, Origins { version, bytes: contents.bytes, like }, Some(restore))?;
         // As the other is watched, where that can be: a restore is not to fail for a Prometheus that does not serve.
         let like = spec.cluster.monitor.as_ref().and_then(|monitor| monitor.prometheus.clone()).map(Watch::Existing);
@@ -216,8 +225,33 @@ impl Service {
             self.networks.vpc(&there.region, &spec.cluster.vpc_id).is_some_and(|vpc| vpc.on_kubernetes().is_some());
         let can_scrape = in_pods || self.pods_only_prometheus(&spec).is_none();
         let watch = if can_scrape && self.choose(&there, &like).await.is_ok() { like } else { Watch::Unwatched };
-        let wanted = Wanted { spec, backup_password: None, watch, client_ca };
+        let root_passwords = self.passwords_for_copy(context, &source, &spec, root_password).await?;
+        let wanted = Wanted { spec, backup_password: None, watch, client_ca, root_passwords };
         self.create(&there, &wanted, TaskKind::RestoreRemoteSnapshot).await
+    }
+
+    /// The passwords with which cetcd tries to log in to a copy that takes no client certificates. Those of the source give
+    /// the caller nothing new: copying its data takes the same permission as setting its root password.
+    async fn passwords_for_copy(
+        &self,
+        context: &Context,
+        source: &InstanceId,
+        copy: &Spec,
+        given: Option<&str>,
+    ) -> Result<Option<RootPasswords>, Error> {
+        if copy.cluster.security.client_cert_auth {
+            return Ok(None);
+        }
+        let mut passwords = RootPasswords::default();
+        if self.find(context, source.as_str()).is_some() {
+            let known = records::root_passwords(self.store.as_ref(), &self.sealer, source).await;
+            passwords = known.map_err(|error| store_error("read the passwords of an instance", &error))?.value;
+        }
+        if let Some(password) = given {
+            passwords.add(password, None);
+        }
+        let has_any = !passwords.newest_first().is_empty();
+        Ok(has_any.then_some(passwords))
     }
 
     /// The desired state of the new instance: as requested, else as in the original, else the default.
@@ -269,7 +303,7 @@ impl Service {
                 subnet_ids,
                 version,
                 size,
-                // What the snapshot holds decides: the passwords of another instance are not this one's.
+                // Authentication and root's password stay as they are in the snapshot.
                 auth: Auth::default(),
                 // The request does not ask for the new one to be reached from outside.
                 internet: None,

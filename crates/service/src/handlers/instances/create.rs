@@ -10,7 +10,7 @@ use cetcd_core::{
     network::{Networks, Vpc},
     task::TaskKind,
 };
-use cetcd_store::{Compare, Op, Store, Txn, records, retry, user_ca};
+use cetcd_store::{Compare, Op, Store, Txn, passwords::RootPasswords, records, retry, user_ca};
 use zeroize::Zeroizing;
 
 use super::{internet, parameters, pods};
@@ -36,6 +36,8 @@ pub(crate) struct Wanted {
     pub watch: Watch,
     /// The user's own CA.
     pub client_ca: Option<RequestedCa>,
+    /// The passwords that root may have in restored data.
+    pub root_passwords: Option<RootPasswords>,
 }
 
 /// The ID of an instance whose other records are written in the transaction that creates it.
@@ -94,7 +96,13 @@ impl Wanted {
             requests: Requests::default(),
             hosting: Hosting::Process,
         };
-        Ok(Self { spec, backup_password, watch: watch.flatten().unwrap_or_default(), client_ca: None })
+        Ok(Self {
+            spec,
+            backup_password,
+            watch: watch.flatten().unwrap_or_default(),
+            client_ca: None,
+            root_passwords: None,
+        })
     }
 }
 
@@ -207,6 +215,9 @@ impl Service {
         if let Some(password) = &wanted.backup_password {
             let key = records::backup_password_key(&id);
             txn = txn.then(records::put_secret(&self.sealer, &key, password.as_bytes()));
+        }
+        if let Some(passwords) = &wanted.root_passwords {
+            txn = txn.then(records::put_root_passwords(&self.sealer, &id, passwords));
         }
         if let Some(ca) = &wanted.client_ca {
             ca.require_fit(&instance, None, &self.cluster_domain)?;
