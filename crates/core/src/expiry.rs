@@ -118,6 +118,7 @@ pub fn of_user_ca(id: &InstanceId, issued: &Issued, now: Timestamp) -> (Reason, 
     (fact.into(), if is_urgent { Severity::Critical } else { Severity::Warning })
 }
 
+/// Explains that a user's CA is not valid now, and how to replace it.
 pub fn user_ca_not_valid(id: &InstanceId, Validity { from, until }: Validity) -> Fact {
     Fact::UserCaNotValid { from, until, instance: id.to_string() }
 }

@@ -11,6 +11,7 @@ from support.waiting import until
 from test_user_ca import create
 
 
+@pytest.mark.variant
 @pytest.mark.timeout(200)
 @pytest.mark.waits(25)
 def test_expired_ca_is_replaced_in_hibernation(own_server, version, tmp_path):
