@@ -12,6 +12,7 @@ from test_backups import taken
 PASSWORD = "password-in-the-snapshot"
 
 
+@pytest.mark.variant
 @pytest.mark.timeout(240)
 def test_copy_uses_a_stored_supplied_or_later_root_password(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
