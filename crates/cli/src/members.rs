@@ -8,6 +8,7 @@ use cetcd_api::actions::{
     DescribeEtcdMetricsRequest,
 };
 use cetcd_client::Reply;
+use cetcd_core::reason::Fact;
 use serde_json::{Value, json};
 
 use super::{
@@ -189,9 +190,12 @@ fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> 
 fn alarms(client: &Client, id: &str, format: Format) -> Result<()> {
     let health = client.call(&DescribeEtcdHealthRequest { instance_id: id.into() })?;
     let condition = |kind: &str| health.conditions.iter().flatten().find(|one| one.kind == kind);
+    // Members can differ without an alarm.
+    let no_alarm = [Fact::NoCorruptAlarm.english(), Fact::NoCorruptAlarm.chinese()].map(|text| text.to_lowercase());
+    let denies_alarm = |reason: &str| no_alarm.iter().any(|text| reason.to_lowercase().contains(text));
     let alarms = [("NOSPACE", "SpaceLeft"), ("CORRUPT", "DataConsistent")].map(|(name, kind)| {
         let of = condition(kind);
-        let state = match of.map(|one| one.holds) {
+        let state = match of.map(|one| one.holds || denies_alarm(&one.reason)) {
             Some(false) => "raised",
             // Only a quorum answers which alarms there are.
             Some(true) if condition("Quorum").is_some_and(|quorum| quorum.holds) => "clear",

@@ -7,7 +7,7 @@ use std::{
     time::Duration,
 };
 
-use cetcd_core::{InstanceId, observed::Serving};
+use cetcd_core::{InstanceId, divergence::Position, observed::Serving};
 use etcd_client::{Certificate, Client, ConnectOptions, GetOptions, Identity, TlsOptions};
 
 use crate::{
@@ -166,6 +166,18 @@ impl ClusterClient {
         };
         let answer = self.in_time(target, status_and_read(&client)).await?;
         answer.map_err(|error| unwell(target, Failure::new(target.address(), &error)))
+    }
+
+    /// Uses the probes' connection, because only that one has a token that a learner accepts.
+    pub(crate) async fn read_position(&self, target: &Target, id: u64) -> Result<Option<Position>> {
+        let client = self.client(target, Use::Probes).await.map_err(|reason| not_serving(target, reason))?;
+        let mut maintenance = client.maintenance_client();
+        let status = self.in_time(target, maintenance.status()).await?;
+        let status = status.map_err(|error| unwell(target, Failure::of_request(target, &error)))?;
+        let index = status.raft_applied_index();
+        // While an entry or a snapshot is being applied, the revision can be ahead of the applied index.
+        let header = status.header().filter(|header| header.member_id() == id && index == status.raft_index());
+        Ok(header.map(|header| Position { index, revision: header.revision().unsigned_abs() }))
     }
 
     /// A connection to a learner that lasts. A learner takes the token of any member, and gives none itself: so the

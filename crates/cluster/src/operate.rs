@@ -13,7 +13,9 @@ use std::{
 };
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, certificates::Validity, member::MemberCertificates, observed::Serving};
+use cetcd_core::{
+    InstanceId, certificates::Validity, divergence::Position, member::MemberCertificates, observed::Serving,
+};
 use cetcd_etcd::SnapshotInfo;
 use futures::future::join_all;
 
@@ -188,6 +190,10 @@ impl ClusterReader for ClusterClient {
 
     async fn status(&self, target: &Target) -> Result<MemberStatus> {
         self.at(target, |member| async move { member.status().await }).await
+    }
+
+    async fn position(&self, target: &Target, id: u64) -> Result<Option<Position>> {
+        Box::pin(self.read_position(target, id)).await
     }
 
     async fn auth_enabled(&self, through: &[Target]) -> Result<bool> {

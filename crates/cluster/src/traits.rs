@@ -7,7 +7,9 @@
 use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
-use cetcd_core::{InstanceId, certificates::Validity, member::MemberCertificates, observed::Serving};
+use cetcd_core::{
+    InstanceId, certificates::Validity, divergence::Position, member::MemberCertificates, observed::Serving,
+};
 
 use crate::{
     Alarm, ClusterMember, Error, KvHash, Login, MemberStatus, SnapshotStream, Target,
@@ -62,6 +64,10 @@ pub trait ClusterReader: Send + Sync + 'static {
 
     /// What the member says of itself; no quorum is needed, and nothing of it is linearizable.
     async fn status(&self, target: &Target) -> Result<MemberStatus, Error>;
+
+    /// The applied index and the revision of the member `id`, which must have been probed. Returns `None` while it is
+    /// applying entries, or if another member responds.
+    async fn position(&self, target: &Target, id: u64) -> Result<Option<Position>, Error>;
 
     /// Whether auth is on, as agreed by a quorum.
     async fn auth_enabled(&self, through: &[Target]) -> Result<bool, Error>;

@@ -131,6 +131,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::RequestEmergencyBackup => objects::request_backup(world, subject).await,
         Action::RecordAddresses { addresses } => objects::record_addresses(world, subject, addresses).await,
         Action::InstallVersion
+        | Action::AgeLog
         | Action::TakeUpgradeSnapshot
         | Action::TakeFinalBackup
         | Action::Compact

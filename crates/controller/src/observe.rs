@@ -3,6 +3,7 @@
 mod ends;
 mod hashes;
 mod member;
+mod revisions;
 mod source;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
@@ -25,7 +26,7 @@ use cetcd_store::{Store, records};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 
-use self::ends::Ends;
+use self::{ends::Ends, revisions::Revisions};
 pub(crate) use crate::targets::target;
 use crate::{
     Error, Result, World,
@@ -56,6 +57,8 @@ pub(crate) struct Memory {
     identities: BTreeMap<u32, Identity>,
     /// Since when the members cannot be observed.
     unobserved_since: Option<Timestamp>,
+    /// `None` for an observer that does not compare the members.
+    revisions: Option<Revisions>,
 }
 
 struct SeenAuth {
@@ -67,6 +70,11 @@ struct SeenAuth {
 }
 
 impl Memory {
+    /// The memory of an observer that also compares the members' data.
+    pub fn comparing() -> Self {
+        Self { revisions: Some(Revisions::default()), ..Self::default() }
+    }
+
     /// What was seen of auth is no longer true.
     pub fn forget_auth(&mut self) {
         self.auth = None;
@@ -114,7 +122,7 @@ pub(crate) async fn observe(
         .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
     let mut through = through(instance, status, &members, certificates.as_deref());
     let (source, of_source) = Box::pin(source::observe(world, instance, status, &members)).await;
-    through.extend(of_source);
+    through.extend_from_slice(&of_source);
     let Cluster { membership, alarms, revision, refused } =
         ends.unless_one_comes(observe_cluster(world, instance, &through)).await?;
     memory.gave_way = 0;
@@ -138,7 +146,7 @@ pub(crate) async fn observe(
     };
     let backup_policy = status.observed_generation > 0 || has_policy().await?;
     let objects = world.objects.as_ref();
-    Ok(Observed {
+    let mut observed = Observed {
         drift: objects.and_then(|objects| objects.drift(Layout { instance, status, members: &members })),
         objects: objects
             .map(|objects| objects.observe(Layout { instance, status, members: &members }))
@@ -165,6 +173,8 @@ pub(crate) async fn observe(
         backed_up,
         corrupt,
         hashes,
+        comparisons: Vec::new(),
+        may_replay_log: false,
         endpoint,
         monitored: status.monitored_at.is_some() && status.monitored_by.as_deref() == wanted_by(instance),
         backup_policy,
@@ -173,7 +183,12 @@ pub(crate) async fn observe(
         released: seen.released,
         quarantine: seen.quarantine,
         source,
-    })
+    };
+    if let Some(last) = &mut memory.revisions {
+        let parties = revisions::parties(instance, status, &observed, certificates.as_deref(), of_source);
+        Box::pin(last.observe(world, instance, status, &parties, &mut observed)).await;
+    }
+    Ok(observed)
 }
 
 /// The versions other than the desired one that members are recorded to run and that are not installed.

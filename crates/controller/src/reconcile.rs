@@ -89,7 +89,7 @@ impl Reconciler {
     pub fn new(world: impl Into<Arc<World>>, metrics: Metrics, id: InstanceId) -> Self {
         let world = world.into();
         let failed_starts = FailedStarts::default();
-        let (memory, absences) = (Memory::default(), Absences::default());
+        let (memory, absences) = (Memory::comparing(), Absences::default());
         let (served, unrecorded) = (LastServed::default(), UnrecordedEvents::default());
         let overlay = StatusOverlay::default();
         let refresh = Refresh::new(&world.refreshes, &id);

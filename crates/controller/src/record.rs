@@ -6,6 +6,7 @@ use cetcd_core::{
     activity::Activity,
     certificates::Handover,
     condition::{self, ConditionKind},
+    divergence,
     event::{self, Event},
     health, hibernation,
     member_ports::MemberPorts,
@@ -139,6 +140,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     next.defragmenting = status.defragmenting.filter(|running| running.continues(observed, now));
     restore::note(&mut next, observed);
     next.objects = ObjectsStatus::noted(&instance.spec, status, observed);
+    next.differences = divergence::noted(status, observed);
     next.strangers = membership::noted_strangers(status, observed, now);
     for record in &mut next.members {
         record.identity = membership::learned(status, observed, record);

@@ -44,6 +44,8 @@ pub enum Action {
         /// Members that have their data.
         ordinals: Vec<u32>,
     },
+    /// Write entries that change nothing until the members have compacted the start of their logs.
+    AgeLog,
     /// Add the member to the cluster: as a learner, or with a vote where the version has no learners.
     AddToCluster {
         /// Which.
@@ -296,7 +298,7 @@ impl Action {
     pub fn is_job(&self) -> bool {
         matches!(self, Self::InstallVersion | Self::TakeUpgradeSnapshot | Self::Compact | Self::Defragment { .. })
             || matches!(self, Self::FetchSnapshot | Self::BackUpReplaced | Self::StageRestore { .. })
-            || matches!(self, Self::TakeFinalBackup)
+            || matches!(self, Self::AgeLog | Self::TakeFinalBackup)
     }
 
     /// Whether it may take more than a moment: with the size of the data, or with what is brought from elsewhere.
@@ -319,6 +321,7 @@ impl Action {
             Self::Bootstrap { .. } => "bootstrap",
             Self::LatchCluster { .. } => "latch_cluster",
             Self::RestartMembers { .. } => "restart_members",
+            Self::AgeLog => "age_log",
             Self::AddToCluster { .. } => "add_to_cluster",
             Self::JoinMember { .. } => "join_member",
             Self::PromoteMember { .. } => "promote_member",

@@ -6,7 +6,7 @@ use crate::{
     Status, advisory,
     clock::is_over,
     condition::{ConditionKind, Severity},
-    expiry,
+    divergence, expiry,
     membership::{self, entry},
     observed::{Health, KeysHash, Observed, ObservedMember, Process},
     operation::Pause,
@@ -341,7 +341,11 @@ fn lack_of_room(observed: &Observed, needs_it: impl Fn(&ObservedMember) -> bool)
 fn consistency(status: &Status, observed: &Observed) -> Found {
     let voters = observed.membership.as_deref().map_or(status.members.len(), membership::holders);
     let hashes = &observed.hashes;
+    let diverged = divergence::describe(status, observed);
     let (holds, reason): (bool, Reason) = match agreement(hashes, voters) {
+        _ if !diverged.is_empty() => {
+            (false, diverged.and(if observed.corrupt { Fact::CorruptAlarmRaised } else { Fact::NoCorruptAlarm }))
+        }
         _ if !observed.corrupt => (true, Reason::default()),
         _ if plan::is_the_only_one_left(status, observed) => (false, Fact::OnlyMemberMayDiffer.into()),
         Agreement::Majority(right) => {

@@ -73,7 +73,7 @@ impl Purpose {
             }
             Action::Compact => maintenance(Operation::under_way(instance, status).map(|request| request.generation)),
             // etcd cannot interrupt a defragmentation, so it is still observed after its task was cancelled.
-            Action::Defragment { .. } => maintenance(None),
+            Action::AgeLog | Action::Defragment { .. } => maintenance(None),
             _ => None,
         }
     }

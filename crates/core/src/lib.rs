@@ -14,6 +14,7 @@ pub mod certificates;
 pub mod clock;
 pub mod condition;
 pub mod disk;
+pub mod divergence;
 pub mod entropy;
 pub mod epoch;
 pub mod event;

@@ -327,7 +327,12 @@ pub fn note(next: &mut Status, inputs: &Inputs<'_>) {
 
     let Some(progress) = &mut next.migration else { return };
     let census = Census::of(inputs);
-    progress.stage = if census.as_ref().is_some_and(Census::is_ready) { Stage::Ready } else { Stage::Joining };
+    let learner_matches = census.as_ref().and_then(Census::learner).is_none_or(|(_, peer)| {
+        let order = crate::divergence::of_learner(inputs.status, inputs.observed, peer.id);
+        order.map_or(progress.stage == Stage::Ready, std::cmp::Ordering::is_eq)
+    });
+    progress.stage =
+        if learner_matches && census.as_ref().is_some_and(Census::is_ready) { Stage::Ready } else { Stage::Joining };
     let Some(census) = census else { return };
     progress.reached = census.hosted.iter().map(|(_, peer)| peer.id).filter(|id| census.is_reached(*id)).collect();
     for peer in &census.source {

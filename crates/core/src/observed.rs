@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     EtcdVersion,
     certificates::{Handover, Issued, OnDisk},
+    divergence::Comparison,
     internet::PublicRoute,
     job::Job,
     liveness::Liveness,
@@ -63,6 +64,10 @@ pub struct Observed {
     pub corrupt: bool,
     /// Hashes of the keys of those that serve, by ordinal; asked for only while CORRUPT is raised.
     pub hashes: Vec<KeysHash>,
+    /// The revisions of each pair of serving members. Empty if no comparison was due.
+    pub comparisons: Vec<Comparison>,
+    /// Whether a new member might replay the log from its start. Observed with `comparisons`.
+    pub may_replay_log: bool,
     /// Whose data members have, by ordinal, read from their disks; only of those that are not known otherwise, or whose
     /// record does not fit.
     pub identities: Vec<(u32, Identity)>,

@@ -9,6 +9,7 @@ mod certificates;
 mod corrupt;
 mod creation;
 mod defragment;
+mod diverged;
 mod endpoint;
 #[cfg(test)]
 mod evidence;

@@ -53,7 +53,9 @@ pub fn noted(status: &Status, observed: &Observed, now: Timestamp) -> Vec<Quaran
         known.unwrap_or_else(|| Quarantined {
             name: name.clone(),
             since: now,
-            is_last_copy: recovers || recovered_at.as_ref().is_some_and(|at| name <= at),
+            is_last_copy: recovers
+                || !status.differences.is_empty()
+                || recovered_at.as_ref().is_some_and(|at| name <= at),
         })
     };
     names.iter().map(note).collect()

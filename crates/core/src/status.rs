@@ -21,6 +21,7 @@ use crate::{
     activity::Activity,
     clock::Boot,
     condition::{self, Condition},
+    divergence::Difference,
     external::ExternalStatus,
     hibernation::Hibernation,
     instance::{Restore, RunConfig, Spec},
@@ -134,6 +135,9 @@ pub struct Status {
     /// Members that a person added to the cluster and that never started.
     #[serde(default)]
     pub strangers: Vec<Stranger>,
+    /// Members whose revisions differ at the same applied index.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub differences: Vec<Difference>,
     /// Data of members that nothing starts from any more.
     #[serde(default)]
     pub quarantined: Vec<Quarantined>,

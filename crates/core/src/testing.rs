@@ -7,8 +7,9 @@ use jiff::Timestamp;
 
 use crate::{
     EtcdVersion, Instance, InstanceId, Status,
+    divergence::{Comparison, Party},
     instance::{ClusterSpec, Hosting, Meta, Requests, Spec},
-    observed::{Observed, ObservedMember, Process},
+    observed::{Observed, ObservedMember, Peer, Process},
     plan::{Inputs, Step, decide},
     policies::Policies,
     presence::Presence,
@@ -114,4 +115,14 @@ pub fn why_waits(instance: &Instance, status: &Status, observed: &Observed, now:
 /// Policies whose maintenance window is always open.
 pub fn always_open() -> Policies {
     Policies { window: Some(Window::parse("00:00-23:59", "UTC").unwrap()), ..Policies::default() }
+}
+
+/// Comparisons in which each learner has the revision of a voter.
+pub fn matching_learners(peers: &[Peer]) -> Vec<Comparison> {
+    let party = |peer: &Peer| Party { id: peer.id, learner: peer.learner };
+    let matching = |learner: &Peer| {
+        let voter = peers.iter().find(|peer| !peer.learner)?;
+        Some(Comparison { parties: [party(learner), party(voter)], order: Some(std::cmp::Ordering::Equal) })
+    };
+    peers.iter().filter(|peer| peer.learner).filter_map(matching).collect()
 }

@@ -12,8 +12,8 @@ use cetcd_cluster::{
     users::{Change, Page, Part, Role, User},
 };
 use cetcd_core::{
-    Instance, InstanceId, external::network::Forbidden, member::MemberCertificates, observed::Serving,
-    status::MemberRecord,
+    Instance, InstanceId, divergence::Position, external::network::Forbidden, member::MemberCertificates,
+    observed::Serving, status::MemberRecord,
 };
 
 /// Returns the error for a request that none of `through` responds to.
@@ -130,6 +130,10 @@ impl ClusterReader for FakeCluster {
 
     async fn metrics(&self, target: &Target) -> Result<String> {
         self.0.metrics(target).await
+    }
+
+    async fn position(&self, target: &Target, _: u64) -> Result<Option<Position>> {
+        self.0.probe(target).map(|_| Some(Position { index: u64::MAX, revision: 1 }))
     }
 
     async fn check_peer(&self, target: &Target) -> Result<()> {

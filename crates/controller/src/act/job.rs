@@ -40,6 +40,7 @@ pub(crate) async fn run(world: &World, subject: &Subject<'_>, action: &Action) -
         Action::InstallVersion => install(world, subject).await,
         Action::TakeUpgradeSnapshot => maintenance::take_upgrade_snapshot(world, subject).await,
         Action::TakeFinalBackup => hibernation::back_up(world, subject).await,
+        Action::AgeLog => maintenance::age_log(world, subject).await,
         Action::Compact => maintenance::compact(world, subject).await,
         Action::Defragment { ordinal } => maintenance::defragment(world, subject, *ordinal).await,
         _ => Err(Error::WrongExecutor { action: action.name() }),

@@ -6,6 +6,7 @@ use cetcd_cluster::{AlarmKind, must_age};
 use cetcd_core::{
     action::Action,
     backup::{Origin, Snapshot, bucket_for_requests},
+    divergence::compacted_at,
     operation::{Operation, OperationKind},
     reason::{Fact, Reason},
     status::{Defragmenting, Relief, UpgradeSnapshot, UpgradeState},
@@ -36,6 +37,14 @@ pub(super) async fn take_upgrade_snapshot(world: &World, subject: &Subject<'_>) 
         bytes: snapshot.contents.as_ref().map_or(0, |contents| contents.bytes),
         taken_at: snapshot.taken_at(),
     }))
+}
+
+/// Fills the log up to the members' first raft snapshot.
+pub(super) async fn age_log(world: &World, subject: &Subject<'_>) -> Result<Output> {
+    let targets = subject.targets();
+    let index = world.admin.status(required(targets.first(), "a serving member")?).await?.raft_index;
+    world.admin.age_log(&targets, compacted_at(&subject.status.value).saturating_sub(index)).await?;
+    Ok(Output::Nothing)
 }
 
 pub(super) async fn note_snapshot(world: &World, subject: &Subject<'_>, snapshot: &UpgradeSnapshot) -> Result<()> {

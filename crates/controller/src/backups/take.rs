@@ -4,6 +4,7 @@ use cetcd_cluster::{Login, Target};
 use cetcd_core::{
     EtcdVersion, Instance, Status, Task,
     backup::{Origin, Outline, Snapshot, SnapshotState},
+    divergence::Differences,
     event::{Event, EventKind, Level},
     observed::Observed,
     plan::serves,
@@ -79,11 +80,13 @@ pub(crate) struct Cluster<'a> {
     pub certificates: Option<&'a Certificates>,
 }
 
-/// A follower that serves, so that the leader is not slowed down; else the leader.
+/// A follower that serves, so that the leader is not slowed down; else the leader. Members that lack writes come last.
 fn source(cluster: &Cluster<'_>) -> Option<Source> {
     let cluster_id = cluster.status.cluster_id?;
-    let serving = || cluster.observed.members.iter().filter(|member| serves(member, cluster_id));
-    let member = serving().find(|member| !member.leads()).or_else(|| serving().next())?;
+    let serving = cluster.observed.members.iter().filter(|member| serves(member, cluster_id));
+    let differences = Differences::of(cluster.status, cluster.observed);
+    let member = serving
+        .min_by_key(|member| member.serving().map(|said| (differences.is_behind(said.member_id), said.leader)))?;
     let record = cluster.status.member(member.ordinal)?;
     let said = member.serving()?;
     let version = said.version.parse::<EtcdVersion>().unwrap_or_else(|_| record.run.version.clone());

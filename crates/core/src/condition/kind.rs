@@ -158,8 +158,8 @@ conditions! {
     DataConsistent {
         Critical, alert: "EtcdDataInconsistent", next: "cetcd events ID",
         trouble: "member data is inconsistent" / "成员数据不一致",
-        advice: "Members whose data differs from the majority are replaced automatically. If there is no majority, stop writing, keep the data directories, and restore a snapshot into a new instance."
-            / "与多数成员不一致的成员会被替换。若没有多数一致，请停止写入、保留数据目录，并将备份恢复到新实例。",
+        advice: "Members whose data differs from the majority are replaced automatically, unless their revision is higher. In that case, stop writing, take a snapshot and restore it: snapshots come from a member with the highest revision. If there is no majority, stop writing, keep the data directories, and restore a snapshot into a new instance."
+            / "与多数成员不一致的成员会被替换，除非其修订版本更高。此时请停止写入，创建快照并恢复，快照取自修订版本最高的成员。若没有多数一致，请停止写入、保留数据目录，并将备份恢复到新实例。",
     }
     /// The cluster lists the instance's members, where they are, and no others.
     MembersKnown {
@@ -186,8 +186,8 @@ conditions! {
     QuarantineSettled {
         Info, alert: "EtcdQuarantineHeld", next: "cetcd status ID",
         trouble: "quarantined data may contain lost writes" / "隔离数据可能含有丢失的写入",
-        advice: "A forced recovery set this data aside. If you are missing writes, extract them from a copy of it, then delete it. It is never deleted automatically."
-            / "这些数据由强制恢复留下。请先从其副本中取回缺失的内容，再将其删除；在此之前会一直保留。",
+        advice: "This data was set aside by a forced recovery, or while the members' revisions differed. If you are missing writes, extract them from a copy of it, then delete it. It is never deleted automatically."
+            / "这些数据在强制恢复或成员修订版本不一致时被隔离。请先从其副本中取回缺失的内容，再将其删除；在此之前会一直保留。",
     }
     /// Every member runs as this release starts members.
     MembersRefreshed {

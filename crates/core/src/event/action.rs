@@ -106,6 +106,7 @@ pub fn of_action(
         Action::ForceNewCluster { ordinal } => recovery(RecoveryStep::Forced).member(*ordinal),
         Action::EndRecovery { forced } => recovery(if *forced { RecoveryStep::Done } else { RecoveryStep::NotNeeded }),
         Action::Place
+        | Action::AgeLog
         | Action::DropMember { .. }
         | Action::AbandonMember { .. }
         | Action::ApplyObjects

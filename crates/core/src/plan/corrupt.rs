@@ -5,9 +5,9 @@
 
 use super::{
     Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp,
-    certificates, membership, quorum, restart, unresponsive,
+    certificates, diverged, membership, quorum, restart, unresponsive,
 };
-use crate::{Status, certificates::OnDisk, clock::is_over, observed::KeysHash};
+use crate::{Status, certificates::OnDisk, clock::is_over, divergence, observed::KeysHash};
 
 /// So many times may a member's data be quarantined in [`AGAIN_AFTER`]; then something else is wrong.
 pub const MOST_REPLACEMENTS: u32 = 3;
@@ -29,13 +29,18 @@ pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
     let is_alone = is_the_only_one_left(inputs.status, observed);
     let voters = crate::membership::holders(peers);
     let agreement = agreement(&observed.hashes, voters);
-    let (false, Agreement::Majority(right)) = (is_alone, agreement) else {
+    // A majority can lack a write that one member has.
+    let is_ahead = |hash: &KeysHash| inputs.status.member(hash.ordinal).is_some_and(|r| diverged::is_ahead(inputs, r));
+    let is_disputed = matches!(agreement, Agreement::Majority(right)
+        if observed.hashes.iter().any(|hash| hash.differs_from(right) && is_ahead(hash)));
+    let (false, Agreement::Majority(right)) = (is_alone || is_disputed, agreement) else {
         // A member that joined now would copy from one that may be wrong. But one that is dead, unresponsive, or lets
         // no client in may be the one that decides.
         let because = match agreement {
-            _ if is_alone => Fact::OnlyMemberMayDiffer,
-            Agreement::Impossible => Fact::NoMajorityAgrees,
-            _ => Fact::HashesMissing { known: observed.hashes.len(), voters },
+            _ if is_alone => Fact::OnlyMemberMayDiffer.into(),
+            _ if is_disputed => divergence::describe(inputs.status, observed),
+            Agreement::Impossible => Fact::NoMajorityAgrees.into(),
+            _ => Fact::HashesMissing { known: observed.hashes.len(), voters }.into(),
         };
         return certificates::deliver(inputs)
             .or_else(|| restart::prepare(inputs))
@@ -61,7 +66,7 @@ pub(super) fn repair(inputs: &Inputs<'_>) -> Option<Plan> {
         return (!untold).then(|| Action::DisarmCorrupt.because(agree));
     };
     let is_spared = membership::others_hold_quorum(inputs, record.ordinal) && inputs.defragmenting().is_none();
-    if !may_be_replaced(record, inputs.now) || !is_spared {
+    if !may_be_replaced(record, inputs.now) || !is_spared || diverged::await_comparison(inputs, record).is_some() {
         return None;
     }
     let transfer =

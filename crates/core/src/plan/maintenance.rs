@@ -13,7 +13,9 @@ pub const SETTLING: SignedDuration = SignedDuration::from_mins(1);
 
 /// Removes a copy of a former member's data whose time is over. Every member serves when this is asked.
 pub(super) fn empty_quarantine(inputs: &Inputs<'_>) -> Option<Plan> {
-    let agree = !inputs.observed.corrupt && inputs.serving().len() == inputs.status.members.len();
+    let agree = !inputs.observed.corrupt
+        && inputs.status.differences.is_empty()
+        && inputs.serving().len() == inputs.status.members.len();
     let copy = outlived(inputs).filter(|_| agree)?;
     let name = copy.name.clone();
     let because = if inputs.is_disk_low() {

@@ -1,8 +1,8 @@
 //! The cluster's members: joining by learners, leaving, and replacing members that lost their data.
 
 use super::{
-    Action, Fact, Inputs, MemberRecord, ObservedMember, Peer, Plan, Process, SignedDuration, corrupt, quorum, restart,
-    rollback::MOST_QUICK_ENDS, serves,
+    Action, Fact, Inputs, MemberRecord, ObservedMember, Peer, Plan, Process, SignedDuration, corrupt, diverged, quorum,
+    restart, rollback::MOST_QUICK_ENDS, serves,
 };
 use crate::{
     membership::{self, STRANGER_GRACE},
@@ -20,7 +20,7 @@ pub(super) fn finish(inputs: &Inputs<'_>) -> Option<Plan> {
     let kept = places(inputs).kept;
     let is_kept = |record: &MemberRecord| kept.iter().any(|other| other.ordinal == record.ordinal);
     inputs.members().find_map(|(record, member)| match inputs.peer(record) {
-        None => outside(inputs, record, member, is_kept(record)),
+        None => outside(inputs, record, member, is_kept(record)).and_then(|plan| diverged::before_adding(inputs, plan)),
         Some(peer) => inside(inputs, record, member, peer, is_kept(record)),
     })
 }
@@ -64,12 +64,14 @@ pub(super) fn outside(
     }
     // What cannot be seen is not removed, and nothing is begun anew in its place. But where a member is one too many and
     // the cluster has removed its ID, what it holds is not needed, whatever that is.
-    let needless = !kept && inputs.identity(record).is_some();
+    let needless = !kept && inputs.identity(record).is_some() && !diverged::has_differed(inputs, record);
     if !needless && member.is_some_and(|member| member.data.doubt().is_some()) {
         return None;
     }
     // Data goes only where the cluster has reported that its member was removed. Of what no ID is known it has not.
-    if member.is_some_and(|member| member.data.is_present()) && inputs.identity(record).is_none() {
+    if member.is_some_and(|member| member.data.is_present())
+        && (inputs.identity(record).is_none() || diverged::has_differed(inputs, record))
+    {
         return Some(Action::Quarantine { ordinals }.because(because));
     }
     if let Some(member) = member.filter(|member| member.footprint) {
@@ -139,7 +141,7 @@ fn inside(
     // With its vote the majority grows: those that serve must have it.
     let carries = inputs.serving().len() + 1 >= quorum(inputs.voters() + 1);
     let promote = || Action::PromoteMember { ordinal, id: peer.id }.because(Fact::HasCaughtUp { ordinal });
-    (peer.learner && caught_up && carries).then(promote)
+    (peer.learner && caught_up && carries && diverged::objection(inputs, ordinal, peer).is_none()).then(promote)
 }
 
 /// Takes out a member that a person added and that never started. It counts for the quorum and keeps others from being
@@ -234,6 +236,9 @@ pub(super) fn change(inputs: &Inputs<'_>) -> Option<Plan> {
     if slots.surplus.is_empty() {
         return None;
     }
+    if let Some(wait) = diverged::hold_removals(inputs) {
+        return Some(wait);
+    }
     let stays = |other: &MemberRecord| slots.kept.iter().any(|kept| kept.ordinal == other.ordinal);
     if let Some(last) = last_to_leave(inputs) {
         if let Some(leader) = slots.surplus.iter().find(|record| leads(inputs, record)) {
@@ -247,6 +252,9 @@ pub(super) fn change(inputs: &Inputs<'_>) -> Option<Plan> {
         }
     }
     if let Some(record) = leaving(inputs) {
+        if let Some(wait) = diverged::await_comparison(inputs, record) {
+            return Some(wait);
+        }
         let id = inputs.peer(record)?.id;
         let ordinal = record.ordinal;
         return Some(Action::RemoveFromCluster { ordinal, id }.because(Fact::NotNeeded { ordinal }));
@@ -260,6 +268,7 @@ pub(super) fn change(inputs: &Inputs<'_>) -> Option<Plan> {
 /// The members that clients are to leave now, since they are about to be taken out.
 pub(super) fn departing<'a>(inputs: &Inputs<'a>) -> Vec<&'a MemberRecord> {
     match last_to_leave(inputs) {
+        _ if diverged::hold_removals(inputs).is_some() => Vec::new(),
         Some(last) if has_clients(inputs, last) || inputs.observed.endpoint.backends.contains(&last.client) => {
             vec![last]
         }

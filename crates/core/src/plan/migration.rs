@@ -5,7 +5,7 @@
 
 use super::{
     Action, Fact, Inputs, MemberRecord, ObservedMember, Peer, Plan, Process, Reason, Step, certificates, corrupt,
-    creation, internet, membership, recovery, restart, serves, serving_clients, unresponsive,
+    creation, diverged, internet, membership, recovery, restart, serves, serving_clients, unresponsive,
 };
 use crate::{
     certificates::OnDisk,
@@ -97,6 +97,12 @@ fn join(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
     if inputs.observed.source.serving.is_empty() {
         return wait(inputs, Reason::from(Fact::AwaitsSource).and(why_source_is_down(inputs.status, inputs.observed)));
     }
+    // A finish cannot be aborted, so a learner that it would not promote must not count as ready.
+    if let Some(objection) =
+        census.learner().and_then(|(record, peer)| diverged::objection(inputs, record.ordinal, peer))
+    {
+        return wait(inputs, objection);
+    }
     if census.is_ready() {
         let converged = || Plan { step: Step::Converged, because: Reason::default() };
         return internet::settle(inputs).unwrap_or_else(converged);
@@ -105,7 +111,7 @@ fn join(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
         return wait(inputs, Fact::SourceHasAlarm);
     }
     let next = match census.learner() {
-        Some((record, peer)) => promote(census, record, peer, census.source_keeps_majority()),
+        Some((record, peer)) => promote(inputs, census, record, peer, census.source_keeps_majority()),
         None => add(inputs, census),
     };
     next.unwrap_or_else(|| wait(inputs, Fact::AwaitsRoomToJoin))
@@ -121,7 +127,9 @@ fn finish(inputs: &Inputs<'_>, census: &Census<'_>) -> Plan {
     };
     let learner = census.learner();
     let preparation = tend(inputs, census, true)
-        .or_else(|| learner.and_then(|(record, peer)| promote(census, record, peer, census.survives_promotion())))
+        .or_else(|| {
+            learner.and_then(|(record, peer)| promote(inputs, census, record, peer, census.survives_promotion()))
+        })
         // Such a member adds nothing to the quorum, and etcd adds no member while it is listed.
         .or_else(|| census.unfit_source_member().map(remove))
         .or_else(|| add(inputs, census));
@@ -182,6 +190,11 @@ fn listed(
         Fact::JoinsWithoutData { ordinal }.into()
     } else if member.is_some_and(is_beyond_repair) {
         inputs.why_down(&[ordinal])
+    } else if finishes
+        && peer.learner
+        && diverged::objection(inputs, ordinal, peer) == Some(Fact::LearnerDiffers { ordinal })
+    {
+        Fact::LearnerDiffers { ordinal }.into()
     } else {
         let is_due = member.is_none_or(|member| restart::is_due(inputs, record, member));
         let start = || Action::JoinMember { ordinal }.because(Fact::AddedAndNotStarted { ordinal });
@@ -221,12 +234,21 @@ fn add(inputs: &Inputs<'_>, census: &Census<'_>) -> Option<Plan> {
 
 /// A learner can catch up over the connections that it opens itself. It must also accept the source's, or it could never
 /// be sent a snapshot.
-fn promote(census: &Census<'_>, record: &MemberRecord, peer: &Peer, is_safe: bool) -> Option<Plan> {
+fn promote(
+    inputs: &Inputs<'_>,
+    census: &Census<'_>,
+    record: &MemberRecord,
+    peer: &Peer,
+    is_safe: bool,
+) -> Option<Plan> {
     let ordinal = record.ordinal;
     if !census.is_reached(peer.id) {
         return Some(Plan::wait(None, Fact::SourceHasNotConnected { ordinal, url: record.peer_url() }));
     }
-    is_safe.then(|| step(MigrationStep::Promote { ordinal, id: peer.id }, Fact::HasCaughtUp { ordinal }))
+    is_safe.then(|| match diverged::objection(inputs, ordinal, peer) {
+        Some(objection) => wait(inputs, objection),
+        None => step(MigrationStep::Promote { ordinal, id: peer.id }, Fact::HasCaughtUp { ordinal }),
+    })
 }
 
 /// Removes the hosted members, and makes the instance external again.

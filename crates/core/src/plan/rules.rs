@@ -3,9 +3,9 @@
 use Scope::{Any, External, Hosted};
 
 use super::{
-    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, endpoint, external, hibernation,
-    internet, jobs, maintenance, membership, migration, nodes, objects, peer_urls, recovery, release, requested,
-    restart, restore, rollback, rolling, space, unresponsive,
+    Action, Fact, Inputs, Plan, auth, certificates, corrupt, creation, defragment, diverged, endpoint, external,
+    hibernation, internet, jobs, maintenance, membership, migration, nodes, objects, peer_urls, recovery, release,
+    requested, restart, restore, rollback, rolling, space, unresponsive,
 };
 use crate::instance::Hosting;
 
@@ -379,6 +379,13 @@ pub const RULES: &[Rule] = &[
         jobs::await_maintenance,
     ),
     rule(
+        "compare-learner",
+        Hosted,
+        "Comparing a learner's revision with the voting members' before its promotion. A learner that lacks writes joins again.",
+        "提升 learner 之前，比较它与投票成员的修订版本。缺少写入的 learner 会重新加入。",
+        diverged::learner,
+    ),
+    rule(
         "await-members",
         Hosted,
         "Waiting for all members to become healthy.",
@@ -391,6 +398,13 @@ pub const RULES: &[Rule] = &[
         "Moving a member off a deleted volume claim. Restarts and upgrades wait.",
         "将成员迁出已被删除的存储卷声明。期间重启和升级需要等待。",
         objects::evacuate,
+    ),
+    rule(
+        "replace-diverged",
+        Hosted,
+        "Replacing a member whose revision is lower than the majority's at the same raft index.",
+        "替换在相同 raft 索引处修订版本低于多数成员的成员。",
+        diverged::replace_voter,
     ),
     rule(
         "await-expansion",

@@ -9,6 +9,7 @@
 mod cancel;
 mod cluster;
 mod defragment;
+mod diverged;
 mod doubt;
 mod external;
 mod guarded;

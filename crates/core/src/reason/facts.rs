@@ -334,6 +334,19 @@ facts! {
         "the database is heavily fragmented on {ordinals}" / "成员 {ordinals} 的数据库碎片过多",
 
     // Data that differs.
+    RevisionsDiffer { behind: Vec<u32>, ahead: Vec<u32> }
+        "the revision is lower on {behind} than on {ahead} at the same raft index, so acknowledged writes may be missing there"
+        / "在相同的 raft 索引处，成员 {behind} 的修订版本低于成员 {ahead}，可能缺少已确认的写入",
+    LearnerDiffers { ordinal: u32 }
+        "member {ordinal} is not promoted, because its revision differs from a voting member's at the same raft index"
+        / "在相同的 raft 索引处，成员 {ordinal} 的修订版本与投票成员不同，因此不会被提升",
+    RevisionNotCompared { ordinal: u32 }
+        "the revision of member {ordinal} has not been compared with a voting member's at the same raft index yet"
+        / "尚未在相同的 raft 索引处比较成员 {ordinal} 与投票成员的修订版本",
+    WouldReplayLog { ordinal: u32 }
+        "the raft log must be compacted before member {ordinal} joins, because another etcd version may have applied its entries"
+        / "raft 日志中的条目可能由其他版本的 etcd 应用，须先压缩日志，成员 {ordinal} 才能加入",
+    NoCorruptAlarm "no CORRUPT alarm was seen" / "未发现 CORRUPT 告警",
     DataDiffers { ordinals: Vec<u32> }
         "the data on {ordinals} differs from the majority. Inconsistent members are replaced one at a time"
         / "成员 {ordinals} 的数据与多数成员不一致，将逐个替换",

@@ -10,7 +10,8 @@ use cetcd_cluster::{
     users::{Page, Part, Role, User},
 };
 use cetcd_core::{
-    EtcdVersion, InstanceId, member::MemberCertificates, observed::Serving, quorum::quorum, slots::slots,
+    EtcdVersion, InstanceId, divergence::Position, member::MemberCertificates, observed::Serving, quorum::quorum,
+    slots::slots,
 };
 use cetcd_etcd::testing::Database;
 use cetcd_fakes::no_response;
@@ -338,6 +339,10 @@ impl ClusterReader for SimEtcd {
             })
         })
         .await
+    }
+
+    async fn position(&self, _: &Target, _: u64) -> Result<Option<Position>> {
+        Ok(Some(Position { index: u64::MAX, revision: 1 }))
     }
 
     async fn auth_enabled(&self, through: &[Target]) -> Result<bool> {

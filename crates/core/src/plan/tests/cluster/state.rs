@@ -474,6 +474,7 @@ impl State {
             observed.members.push(self.seen(ordinal, cell.kind, line));
             status.members.push(record);
         }
+        observed.comparisons = testing::matching_learners(observed.membership.as_deref().unwrap_or_default());
     }
 
     fn seen(&self, ordinal: u32, kind: Kind, line: String) -> ObservedMember {

@@ -214,6 +214,7 @@ impl Model {
             installed: true,
             members: self.status.members.iter().map(|record| self.observe_member(record)).collect(),
             membership: is_listed.then(|| self.peers.clone()),
+            comparisons: crate::testing::matching_learners(&self.peers),
             endpoint: ObservedEndpoint {
                 serving: self.backends.is_some(),
                 routed: self.backends.is_some(),

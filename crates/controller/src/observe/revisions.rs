@@ -1,0 +1,106 @@
+//! Comparing the members' revisions at the same applied index. See `docs/design/divergence.md`.
+
+use cetcd_cluster::Target;
+use cetcd_core::{
+    Instance, Status,
+    clock::is_over,
+    divergence::{Comparison, Party, Tally, compacted_at},
+    observed::Observed,
+    slots::slots,
+};
+use futures::future::join_all;
+use jiff::{SignedDuration, Timestamp};
+
+use super::target;
+use crate::{World, certificate_cache::Certificates};
+
+/// The interval between comparisons that no decision waits for.
+const EVERY: SignedDuration = SignedDuration::from_secs(30);
+/// The limits of one comparison. An idle cluster needs two rounds.
+const LONGEST: SignedDuration = SignedDuration::from_millis(500);
+const MOST_ROUNDS: usize = 100;
+
+/// When the members were last compared, and which of them served then.
+#[derive(Default)]
+pub(super) struct Revisions(Option<(Timestamp, Vec<Party>)>);
+
+/// The serving members that report an applied index. `source` has a target for each serving member of a migration's source.
+pub(super) fn parties(
+    instance: &Instance,
+    status: &Status,
+    observed: &Observed,
+    certificates: Option<&Certificates>,
+    source: Vec<Target>,
+) -> Vec<(Party, Target)> {
+    let hosted = status.members.iter().filter(|record| record.run.version.at_least(3, 4)).filter_map(|record| {
+        let serving = observed.member(record.ordinal)?.serving()?;
+        let party = Party { id: serving.member_id, learner: serving.learner };
+        (Some(serving.cluster_id) == status.cluster_id)
+            .then_some((party, target(instance, record.client, certificates)?))
+    });
+    let mut all: Vec<_> = hosted.collect();
+    if all.iter().any(|(party, _)| party.learner) {
+        all.extend(observed.source.serving.iter().map(|contact| Party { id: contact.id, learner: false }).zip(source));
+    }
+    all
+}
+
+impl Revisions {
+    /// Adds a comparison of `members` to `observed` if one is due.
+    pub async fn observe(
+        &mut self,
+        world: &World,
+        instance: &Instance,
+        status: &Status,
+        members: &[(Party, Target)],
+        observed: &mut Observed,
+    ) {
+        let (now, parties) = (world.clock.now(), members.iter().map(|(party, _)| *party).collect::<Vec<_>>());
+        let Some(peers) = &observed.membership else {
+            self.0 = None;
+            return;
+        };
+        let is_joining = status.members.iter().any(|record| {
+            !record.identity.is_some_and(|known| peers.iter().any(|peer| peer.id == known.member_id && !peer.learner))
+        });
+        let is_awaited = is_joining
+            || observed.corrupt
+            || !status.differences.is_empty()
+            || !slots(instance, status).surplus.is_empty();
+        let is_recent = self.0.as_ref().is_some_and(|(at, last)| *last == parties && !is_over(*at, EVERY, now));
+        if members.is_empty() || (is_recent && !is_awaited) {
+            return;
+        }
+        let (comparisons, index) = compare(world, members).await;
+        observed.comparisons = comparisons;
+        observed.may_replay_log = index.is_none_or(|index| index < compacted_at(status));
+        self.0 = Some((now, parties));
+    }
+}
+
+/// Samples all members at once until each pair has a result. Also returns the highest applied index that was seen.
+async fn compare(world: &World, members: &[(Party, Target)]) -> (Vec<Comparison>, Option<u64>) {
+    let pairs = (0..members.len()).flat_map(|second| (0..second).map(move |first| [first, second]));
+    let mut tallies: Vec<([usize; 2], Tally)> = pairs.map(|pair| (pair, Tally::default())).collect();
+    let (began, mut index) = (world.clock.now(), None);
+    for _ in 0..MOST_ROUNDS {
+        let round = join_all(members.iter().map(|(party, target)| world.reader.position(target, party.id))).await;
+        let has_failed = round.iter().any(Result::is_err);
+        let positions: Vec<_> = round.into_iter().map(|answer| answer.ok().flatten()).collect();
+        index = index.max(positions.iter().flatten().map(|position| position.index).max());
+        for (pair, tally) in &mut tallies {
+            tally.add(pair.map(|place| positions[place]));
+        }
+        let is_done = index.is_some() && tallies.iter().all(|(_, tally)| tally.result().is_some());
+        // Confirming a finding gets more time, or a comparison over a slow link would never finish.
+        let limit = if tallies.iter().any(|(_, tally)| tally.is_unconfirmed()) { LONGEST * 4 } else { LONGEST };
+        if is_done || has_failed || is_over(began, limit, world.clock.now()) {
+            break;
+        }
+    }
+    let comparison = |(pair, tally): ([usize; 2], Tally)| Comparison {
+        parties: pair.map(|place| members[place].0),
+        order: tally.result(),
+    };
+    (tallies.into_iter().map(comparison).collect(), index)
+}

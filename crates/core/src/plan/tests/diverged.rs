@@ -1,0 +1,110 @@
+//! Members whose revisions differ at the same applied index.
+
+use super::{
+    super::{Action, Step},
+    healing::{NOW, decided, well},
+};
+use crate::{
+    Instance, Status,
+    divergence::{self, Comparison, Party},
+    membership,
+    observed::{Health, KeysHash, Observed, ObservedMember},
+    quarantine,
+    testing::at,
+};
+
+type World = (Instance, Status, Observed);
+
+/// Three compared members with these revisions. The last one leads.
+fn compared(revisions: [u64; 3], learner: Option<usize>) -> World {
+    let (instance, mut status, mut observed) = well(3);
+    for place in 0..3 {
+        let Health::Serving(serving) = &mut observed.members[place].health else { unreachable!() };
+        serving.learner = learner == Some(place);
+        observed.membership.as_mut().unwrap()[place].learner = learner == Some(place);
+        status.members[place].identity = membership::learned(&status, &observed, &status.members[place]);
+    }
+    for pair in [[0, 1], [0, 2], [1, 2]] {
+        let parties = pair.map(|place: usize| Party { id: place as u64, learner: learner == Some(place) });
+        observed.comparisons.push(Comparison { parties, order: Some(revisions[pair[0]].cmp(&revisions[pair[1]])) });
+    }
+    status.differences = divergence::noted(&status, &observed);
+    (instance, status, observed)
+}
+
+fn quarantines(ordinal: u32) -> Step {
+    Step::Act(Action::Quarantine { ordinals: vec![ordinal] })
+}
+
+fn waits(world: &World) -> bool {
+    matches!(decided(world), Step::Wait { .. })
+}
+
+#[test]
+fn only_a_learner_with_the_highest_voters_revision_is_promoted() {
+    for revisions in [[5, 5, 5], [5, 4, 5]] {
+        assert_eq!(decided(&compared(revisions, Some(0))), Step::Act(Action::PromoteMember { ordinal: 0, id: 0 }));
+    }
+    for revisions in [[4, 5, 5], [4, 4, 5]] {
+        assert_eq!(decided(&compared(revisions, Some(0))), quarantines(0));
+    }
+    assert!(waits(&compared([6, 5, 5], Some(0))), "it may have the only right copy");
+    let mut unknown = compared([5, 5, 5], Some(0));
+    unknown.2.comparisons.clear();
+    assert!(waits(&unknown));
+}
+
+#[test]
+fn a_voter_is_replaced_only_if_a_majority_is_ahead() {
+    assert_eq!(decided(&compared([4, 5, 5], None)), quarantines(0));
+    assert!(matches!(decided(&compared([5, 5, 4], None)), Step::Act(Action::MoveLeader { from: 2, .. })));
+    for revisions in [[5, 4, 4], [3, 4, 5]] {
+        assert_eq!(decided(&compared(revisions, None)), Step::Converged);
+    }
+}
+
+#[test]
+fn a_majority_of_hashes_does_not_outvote_a_higher_revision() {
+    let mut world = compared([5, 4, 4], None);
+    let hash =
+        |(ordinal, hash)| KeysHash { ordinal, hash, at: 4, compact_revision: 0, revision: 4, applied_index: None };
+    (world.2.corrupt, world.2.hashes) = (true, [(0, 1), (1, 2), (2, 2)].map(hash).into());
+    assert!(waits(&world));
+}
+
+#[test]
+fn a_resize_keeps_the_only_member_with_all_writes() {
+    let mut world = compared([4, 5, 4], None);
+    world.0.spec.cluster.size = 1;
+    assert!(waits(&world));
+}
+
+#[test]
+fn a_removed_member_that_differed_stays_in_quarantine() {
+    let mut world = compared([5, 4, 4], None);
+    world.2.comparisons.clear();
+    world.2.membership.as_mut().unwrap().remove(0);
+    world.2.members[0] =
+        ObservedMember { data: world.2.members[0].data.clone(), footprint: true, ..ObservedMember::absent(0) };
+    assert_eq!(divergence::noted(&world.1, &world.2), world.1.differences);
+    assert_eq!(decided(&world), quarantines(0));
+    world.2.quarantine.names = Some(vec!["copy".to_owned()]);
+    assert!(quarantine::noted(&world.1, &world.2, at(NOW))[0].is_last_copy);
+}
+
+#[test]
+fn a_new_member_gets_the_database_with_all_writes() {
+    let joining = |revisions| {
+        let mut world = compared(revisions, None);
+        world.2.membership.as_mut().unwrap().remove(0);
+        (world.2.members[0], world.2.may_replay_log) = (ObservedMember::absent(0), true);
+        world
+    };
+    assert_eq!(decided(&joining([4, 5, 4])), Step::Act(Action::MoveLeader { from: 2, to: 1, id: 1 }));
+    let mut world = joining([5, 5, 5]);
+    assert_eq!(decided(&world), Step::Act(Action::AddToCluster { ordinal: 0 }));
+    world.0.spec.requests.upgrades = 1;
+    assert_eq!(decided(&world), Step::Act(Action::AgeLog));
+    world.2.may_replay_log = false;
+    assert_eq!(decided(&world), Step::Act(Action::AddToCluster { ordinal: 0 }));
+}
