@@ -3,7 +3,7 @@
 import pytest
 from support.changes import until_idle
 from support.clients import Sdk
-from support.command import cetcd
+from support.command import cetcd, output_of
 from support.etcd import Client, _field, _fields, _int_field, etcdctl
 from support.life import creation, follow_creation
 from support.members import health, member_processes
@@ -114,3 +114,27 @@ def test_the_only_right_copy_is_reported_kept_and_restored(tmp_path):
         cetcd(server, "snapshot", "restore", cluster.id, "right", "--replace")
         until_idle(cluster.api, cluster.id)
         assert set(cluster.values()) == {"kept"} and not cluster.inconsistency()
+
+
+def test_passwords_are_guarded_between_3_4_and_3_5(tmp_path):
+    first, waiting, hold = tmp_path / "first", tmp_path / "waiting", tmp_path / "hold"
+    hold.touch()
+    wait = f'touch "{waiting}"; while [ -e "{hold}" ]; do sleep 0.1; done'
+    second_waits = f'case "$1" in --name=*) mkdir "{first}" 2>/dev/null || {{ {wait}; }} ;; esac'
+    with server_with(tmp_path, {OLD: "", STRICT: second_waits}) as server:
+        cluster = Cluster(server.start(), OLD, 3)
+        try:
+            output = output_of(server, "upgrade", cluster.id, STRICT, "--no-wait")
+            until("one member runs each version", waiting.exists, 120)
+            assert "empty password" in cluster.set_user("ann", "--password-stdin", code=3)
+            assert "empty password" in cluster.set_user("bob", code=3)
+            assert "must not add etcd users or change passwords" in output
+            cluster.set_user("ann", "--role", "writer")
+            upgraded = next(process for process in server.processes("etcd") if STRICT in process.argv[0])
+            etcdctl(STRICT, upgraded.flag("listen-client-urls"), None, "--user", f"root:{PASSWORD}", "user", "add", "eve:secret")
+        finally:
+            hold.unlink()
+        reason = until("the empty password is reported", cluster.inconsistency, 120)
+        assert "`eve` has an empty password" in reason and "`ann`" not in reason
+        cluster.set_user("eve", "--password-stdin")
+        until("the report ends", lambda: not cluster.inconsistency(), 60)

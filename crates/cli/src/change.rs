@@ -81,6 +81,11 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
         None => successor(client, &upgrade.id)?,
     };
     let Some(version) = version else { return Ok(()) };
+    let is_minor = |text: &str, minor: u16| text.parse::<EtcdVersion>().is_ok_and(|version| version.minor == minor);
+    // The caller may be allowed to upgrade the instance but not to describe it.
+    if is_minor(&version, 5) && client.instance(&upgrade.id).is_ok_and(|instance| is_minor(&instance.version, 4)) {
+        inform!("warning: {}.", cetcd_core::reason::Fact::PasswordsMustNotChange.english());
+    }
     let request = UpgradeEtcdInstanceRequest { instance_id: upgrade.id.clone(), etcd_version: version };
     change(client, &upgrade.id, &request, &upgrade.wait)
 }

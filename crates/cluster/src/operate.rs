@@ -14,7 +14,11 @@ use std::{
 
 use async_trait::async_trait;
 use cetcd_core::{
-    InstanceId, certificates::Validity, divergence::Position, member::MemberCertificates, observed::Serving,
+    InstanceId,
+    certificates::Validity,
+    divergence::{Position, UserCopy},
+    member::MemberCertificates,
+    observed::Serving,
 };
 use cetcd_etcd::SnapshotInfo;
 use futures::future::join_all;
@@ -226,6 +230,14 @@ impl ClusterReader for ClusterClient {
 
     async fn users(&self, through: &[Target], part: Part) -> Result<Page<User>> {
         self.at_first(through, |member| async move { member.users(part).await }).await
+    }
+
+    async fn user_names(&self, target: &Target) -> Result<Vec<String>> {
+        self.at(target, |member| async move { member.user_names().await }).await
+    }
+
+    async fn user_copy(&self, target: &Target, name: &str) -> Result<UserCopy> {
+        self.at(target, |member| async move { member.user_copy(name).await }).await
     }
 
     async fn roles(&self, through: &[Target], part: Part) -> Result<Page<Role>> {

@@ -8,7 +8,11 @@ use std::{net::SocketAddr, time::Duration};
 
 use async_trait::async_trait;
 use cetcd_core::{
-    InstanceId, certificates::Validity, divergence::Position, member::MemberCertificates, observed::Serving,
+    InstanceId,
+    certificates::Validity,
+    divergence::{Position, UserCopy},
+    member::MemberCertificates,
+    observed::Serving,
 };
 
 use crate::{
@@ -89,6 +93,12 @@ pub trait ClusterReader: Send + Sync + 'static {
 
     /// Lists users with their roles.
     async fn users(&self, through: &[Target], part: Part) -> Result<Page<User>, Error>;
+
+    /// Lists the names of the users that one member has.
+    async fn user_names(&self, target: &Target) -> Result<Vec<String>, Error>;
+
+    /// Reads a user from one member, and tries to log in there with an empty password.
+    async fn user_copy(&self, target: &Target, name: &str) -> Result<UserCopy, Error>;
 
     /// Lists roles with their permissions.
     async fn roles(&self, through: &[Target], part: Part) -> Result<Page<Role>, Error>;

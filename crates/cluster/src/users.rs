@@ -3,6 +3,7 @@
 
 use std::fmt;
 
+use cetcd_core::divergence::UserCopy;
 use etcd_client::{PermissionType, RoleRevokePermissionOptions};
 use futures::{StreamExt, TryStreamExt, stream};
 use zeroize::Zeroizing;
@@ -151,7 +152,7 @@ fn found<T>(answer: Result<T, Failure>) -> Result<Option<T>, Failure> {
 
 impl Session {
     pub async fn users(&self, part: Part) -> Result<Page<User>> {
-        let (names, total) = part.of(self.ask_large(ListUsers {}).await?.names);
+        let (names, total) = part.of(self.user_names().await?);
         let read = |name: String| async move {
             let roles = self.roles_of(&name).await?;
             Ok::<_, Error>(roles.map(|roles| User { name, roles }))
@@ -166,6 +167,14 @@ impl Session {
             Ok::<_, Error>(permissions.map(|permissions| Role { name, permissions }))
         };
         Ok(Page { items: each(names, read).await?, total })
+    }
+
+    pub async fn user_names(&self) -> Result<Vec<String>> {
+        Ok(self.ask_large(ListUsers {}).await?.names)
+    }
+
+    pub async fn user_copy(&self, name: &str) -> Result<UserCopy> {
+        Ok(UserCopy { roles: self.roles_of(name).await?, has_empty_password: self.log_in(name, "").await? })
     }
 
     async fn role_names(&self) -> Result<Vec<String>> {

@@ -5,6 +5,7 @@ mod hashes;
 mod member;
 mod revisions;
 mod source;
+mod users;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
 
@@ -26,7 +27,7 @@ use cetcd_store::{Store, records};
 use futures::future::join_all;
 use jiff::{SignedDuration, Timestamp};
 
-use self::{ends::Ends, revisions::Revisions};
+use self::{ends::Ends, revisions::Revisions, users::Users};
 pub(crate) use crate::targets::target;
 use crate::{
     Error, Result, World,
@@ -59,6 +60,7 @@ pub(crate) struct Memory {
     unobserved_since: Option<Timestamp>,
     /// `None` for an observer that does not compare the members.
     revisions: Option<Revisions>,
+    users: Users,
 }
 
 struct SeenAuth {
@@ -175,6 +177,7 @@ pub(crate) async fn observe(
         hashes,
         comparisons: Vec::new(),
         may_replay_log: false,
+        users: None,
         endpoint,
         monitored: status.monitored_at.is_some() && status.monitored_by.as_deref() == wanted_by(instance),
         backup_policy,
@@ -187,6 +190,8 @@ pub(crate) async fn observe(
     if let Some(last) = &mut memory.revisions {
         let parties = revisions::parties(instance, status, &observed, certificates.as_deref(), of_source);
         Box::pin(last.observe(world, instance, status, &parties, &mut observed)).await;
+        let users = Box::pin(memory.users.observe(world, instance, status, &observed, certificates.as_deref())).await;
+        observed.users = users;
     }
     Ok(observed)
 }

@@ -141,6 +141,9 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     restore::note(&mut next, observed);
     next.objects = ObjectsStatus::noted(&instance.spec, status, observed);
     next.differences = divergence::noted(status, observed);
+    if let Some(users) = &observed.users {
+        next.users.clone_from(users);
+    }
     next.strangers = membership::noted_strangers(status, observed, now);
     for record in &mut next.members {
         record.identity = membership::learned(status, observed, record);

@@ -1,12 +1,16 @@
 //! Members that applied the same log and hold different data. See `docs/design/divergence.md`.
 
 mod tally;
+mod users;
 
 use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
-pub use self::tally::{Position, Tally};
+pub use self::{
+    tally::{Position, Tally},
+    users::{UserCheck, UserCopy, loses_passwords},
+};
 use crate::{
     Instance, Status, membership,
     observed::Observed,
@@ -130,7 +134,7 @@ pub fn describe(status: &Status, observed: &Observed) -> Reason {
         let id = member.serving().filter(|serving| serving.learner)?.member_id;
         of_learner(status, observed, id)?.is_ne().then_some(Fact::LearnerDiffers { ordinal: member.ordinal })
     });
-    Differences::of(status, observed).describe(status).and(learners.collect::<Reason>())
+    Differences::of(status, observed).describe(status).and(learners.collect::<Reason>()).and(status.users.describe())
 }
 
 /// Whether an upgrade of the instance was ever requested.

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::{
     EtcdVersion,
     certificates::{Handover, Issued, OnDisk},
-    divergence::Comparison,
+    divergence::{Comparison, UserCheck},
     internet::PublicRoute,
     job::Job,
     liveness::Liveness,
@@ -68,6 +68,8 @@ pub struct Observed {
     pub comparisons: Vec<Comparison>,
     /// Whether a new member might replay the log from its start. Observed with `comparisons`.
     pub may_replay_log: bool,
+    /// The result of a comparison of the members' users that has just finished.
+    pub users: Option<UserCheck>,
     /// Whose data members have, by ordinal, read from their disks; only of those that are not known otherwise, or whose
     /// record does not fit.
     pub identities: Vec<(u32, Identity)>,

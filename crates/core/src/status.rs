@@ -21,7 +21,7 @@ use crate::{
     activity::Activity,
     clock::Boot,
     condition::{self, Condition},
-    divergence::Difference,
+    divergence::{Difference, UserCheck},
     external::ExternalStatus,
     hibernation::Hibernation,
     instance::{Restore, RunConfig, Spec},
@@ -138,6 +138,9 @@ pub struct Status {
     /// Members whose revisions differ at the same applied index.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub differences: Vec<Difference>,
+    /// The comparison of the members' users after an upgrade.
+    #[serde(default, skip_serializing_if = "UserCheck::is_empty")]
+    pub users: UserCheck,
     /// Data of members that nothing starts from any more.
     #[serde(default)]
     pub quarantined: Vec<Quarantined>,

@@ -12,8 +12,12 @@ use cetcd_cluster::{
     users::{Change, Page, Part, Role, User},
 };
 use cetcd_core::{
-    Instance, InstanceId, divergence::Position, external::network::Forbidden, member::MemberCertificates,
-    observed::Serving, status::MemberRecord,
+    Instance, InstanceId,
+    divergence::{Position, UserCopy},
+    external::network::Forbidden,
+    member::MemberCertificates,
+    observed::Serving,
+    status::MemberRecord,
 };
 
 /// Returns the error for a request that none of `through` responds to.
@@ -134,6 +138,14 @@ impl ClusterReader for FakeCluster {
 
     async fn position(&self, target: &Target, _: u64) -> Result<Option<Position>> {
         self.0.probe(target).map(|_| Some(Position { index: u64::MAX, revision: 1 }))
+    }
+
+    async fn user_names(&self, target: &Target) -> Result<Vec<String>> {
+        Err(no_response(slice::from_ref(target)))
+    }
+
+    async fn user_copy(&self, target: &Target, _: &str) -> Result<UserCopy> {
+        Err(no_response(slice::from_ref(target)))
     }
 
     async fn check_peer(&self, target: &Target) -> Result<()> {

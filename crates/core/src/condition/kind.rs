@@ -158,8 +158,8 @@ conditions! {
     DataConsistent {
         Critical, alert: "EtcdDataInconsistent", next: "cetcd events ID",
         trouble: "member data is inconsistent" / "成员数据不一致",
-        advice: "Members whose data differs from the majority are replaced automatically, unless their revision is higher. In that case, stop writing, take a snapshot and restore it: snapshots come from a member with the highest revision. If there is no majority, stop writing, keep the data directories, and restore a snapshot into a new instance."
-            / "与多数成员不一致的成员会被替换，除非其修订版本更高。此时请停止写入，创建快照并恢复，快照取自修订版本最高的成员。若没有多数一致，请停止写入、保留数据目录，并将备份恢复到新实例。",
+        advice: "If the reason names an etcd user, fix only that user. Members whose data differs from the majority are replaced automatically, unless their revision is higher. In that case, stop writing, take a snapshot and restore it: snapshots come from a member with the highest revision. If there is no majority, stop writing, keep the data directories, and restore a snapshot into a new instance."
+            / "若原因中提到 etcd 用户，只需处理该用户。与多数成员不一致的成员会被替换，除非其修订版本更高。此时请停止写入，创建快照并恢复，快照取自修订版本最高的成员。若没有多数一致，请停止写入、保留数据目录，并将备份恢复到新实例。",
     }
     /// The cluster lists the instance's members, where they are, and no others.
     MembersKnown {

@@ -4,6 +4,7 @@
 use super::{Action, Fact, Inputs, MemberRecord, ObservedMember, Plan, restart};
 use crate::{
     EtcdVersion,
+    divergence::loses_passwords,
     instance::RunConfig,
     internet::{advertised_urls, shared_urls},
     operation::OperationKind,
@@ -51,7 +52,9 @@ pub(super) fn roll(inputs: &Inputs<'_>) -> Option<Plan> {
         return None;
     }
     if let Some(next) = next(inputs) {
-        return Some(Action::RollMember { ordinal: next.ordinal }.because(why(inputs, next, &wanted)));
+        let warning = loses_passwords(inputs.instance, inputs.status).then_some(Fact::PasswordsMustNotChange);
+        let because = super::Reason::from(why(inputs, next, &wanted)).and(warning);
+        return Some(Action::RollMember { ordinal: next.ordinal }.because(because));
     }
     // Only the leader is left. It transfers leadership to a member that is done; one that is alone simply pauses.
     debug_assert!(member.leads(), "a pending member that does not lead is the next");

@@ -346,6 +346,15 @@ facts! {
     WouldReplayLog { ordinal: u32 }
         "the raft log must be compacted before member {ordinal} joins, because another etcd version may have applied its entries"
         / "raft 日志中的条目可能由其他版本的 etcd 应用，须先压缩日志，成员 {ordinal} 才能加入",
+    PasswordIsEmpty { name: String, ordinals: Vec<u32> }
+        "the etcd user `{name}` has an empty password on {ordinals}. Set its password again"
+        / "etcd 用户 `{name}` 在成员 {ordinals} 上的密码为空，请重新设置其密码",
+    UserDiffers { name: String }
+        "the etcd user `{name}` is missing or has other roles on some members. Delete it and create it again"
+        / "etcd 用户 `{name}` 在部分成员上不存在或角色不同，请将其删除后重新创建",
+    PasswordsMustNotChange
+        "clients must not add etcd users or change passwords while etcd 3.4 and 3.5 run side by side, because 3.4 would store an empty password"
+        / "etcd 3.4 与 3.5 同时运行期间，客户端不得添加 etcd 用户或修改密码，否则 3.4 会保存空密码",
     NoCorruptAlarm "no CORRUPT alarm was seen" / "未发现 CORRUPT 告警",
     DataDiffers { ordinals: Vec<u32> }
         "the data on {ordinals} differs from the majority. Inconsistent members are replaced one at a time"

@@ -10,7 +10,11 @@ use cetcd_cluster::{
     users::{Page, Part, Role, User},
 };
 use cetcd_core::{
-    EtcdVersion, InstanceId, divergence::Position, member::MemberCertificates, observed::Serving, quorum::quorum,
+    EtcdVersion, InstanceId,
+    divergence::{Position, UserCopy},
+    member::MemberCertificates,
+    observed::Serving,
+    quorum::quorum,
     slots::slots,
 };
 use cetcd_etcd::testing::Database;
@@ -376,6 +380,14 @@ impl ClusterReader for SimEtcd {
 
     async fn users(&self, through: &[Target], _: Part) -> Result<Page<User>> {
         Err(no_response(through))
+    }
+
+    async fn user_names(&self, target: &Target) -> Result<Vec<String>> {
+        Err(no_response(std::slice::from_ref(target)))
+    }
+
+    async fn user_copy(&self, target: &Target, _: &str) -> Result<UserCopy> {
+        Err(no_response(std::slice::from_ref(target)))
     }
 
     async fn roles(&self, through: &[Target], _: Part) -> Result<Page<Role>> {

@@ -13,9 +13,9 @@ use cetcd_api::{
 };
 use cetcd_cluster::{
     browse::KeyRange,
-    users::{Access, Change, Permission, Role, WantedUser},
+    users::{Access, Change, Part, Permission, Role, WantedUser},
 };
-use cetcd_core::Instance;
+use cetcd_core::{Instance, divergence::loses_passwords};
 
 use super::clusters::{part, unconfirmed, unresponsive};
 use crate::{Context, Handler, Service, dry_run};
@@ -78,6 +78,7 @@ impl Handler<SetEtcdUser> for Service {
             unknown_password: self.entropy.alphanumeric(32).into(),
             roles: request.roles,
         };
+        self.require_safe_password(&instance, &user).await?;
         self.change_users(&instance, Change::SetUser(user)).await?;
         Ok(SetEtcdUserResponse {})
     }
@@ -126,6 +127,30 @@ impl Handler<DeleteEtcdRole> for Service {
 }
 
 impl Service {
+    /// Refuses a change that some members would store as an empty password. A new user always gets a password.
+    async fn require_safe_password(&self, instance: &Instance, user: &WantedUser) -> Result<(), Error> {
+        let id = &instance.id;
+        if !self.view.status(id).is_some_and(|status| loses_passwords(instance, &status)) {
+            return Ok(());
+        }
+        if user.password.is_none() {
+            let all = Part { offset: 0, limit: usize::MAX };
+            let known = self.clusters.reader.users(&self.answering(instance).await?, all).await;
+            if known.map_err(|reason| unresponsive(id, &reason))?.items.iter().any(|known| known.name == user.name) {
+                return Ok(());
+            }
+        }
+        Err(Error::new(
+            Code::OperationDenied,
+            format!(
+                "The instance `{id}` is between etcd 3.4 and 3.5, and a member that runs 3.4 would store an empty password. Add users and change passwords after the upgrade has finished."
+            ),
+            format!(
+                "实例 `{id}` 正处于 etcd 3.4 与 3.5 之间，运行 3.4 的成员会保存空密码。请在升级完成后再添加用户或修改密码。"
+            ),
+        ))
+    }
+
     async fn change_users(&self, instance: &Instance, change: Change) -> Result<(), Error> {
         let change = match change {
             change if !dry_run::is_under_way() => change,
