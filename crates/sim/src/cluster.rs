@@ -333,6 +333,7 @@ impl Host {
                 in_sync_at: now + lag,
             });
         })?;
+        self.note_addition(id, new);
         Ok(new)
     }
 

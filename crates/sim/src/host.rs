@@ -70,6 +70,8 @@ pub(crate) struct Host {
     pub slow: crate::jobs::SlowCalls,
     /// The Kubernetes objects of the only instance, in scenarios that model them.
     pub kubernetes: Option<cetcd_runtime_kubernetes::model::Model>,
+    /// Which members lack a write, in scenarios that model that.
+    pub divergence: Option<crate::divergence::Model>,
     pub violations: Vec<String>,
     /// Nothing is due before; 0 where that is not known.
     pub quiet_until: i64,
@@ -421,7 +423,7 @@ impl Host {
     fn found(&mut self, id: &InstanceId, now: i64) {
         let serving = self.serving_cluster(id, now);
         let mut cluster = self.clusters.get(id).cloned();
-        let set_by = self.set_by;
+        let (set_by, lacking) = (self.set_by, self.lacking());
         for (_, member) in self.of_mut(id) {
             if !member.is_up(now) {
                 continue;
@@ -447,6 +449,7 @@ impl Host {
                 // It asks the others for the member list, and catches up from them.
                 (Start::Join, Some(cluster), Some(listed)) if !listed.started => {
                     member.data = Some(Data { cluster, id: listed.id, index: 0 });
+                    member.differs |= lacking.contains(&listed.id);
                 }
                 // No member to ask, or none knows it, or it is known to have had more: it ends.
                 (Start::Join | Start::Existing | Start::Forced, _, _) => member.end(now, set_by),

@@ -28,6 +28,7 @@ mod cluster;
 mod copies;
 pub mod dead_ends;
 pub mod deletions;
+pub mod divergence;
 mod fakes;
 mod fault;
 mod gate;

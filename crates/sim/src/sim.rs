@@ -72,6 +72,8 @@ pub enum Flaw {
     AwaitsJobs,
     /// The runtime reports a busy process as frozen.
     BusyLooksFrozen,
+    /// A member that lacks a write reports the same revision as the others.
+    HidesDivergence,
     /// The store drops the record that a cluster served during a restore, so a quorum loss waives the safety backup.
     ForgetsThatClusterServed,
 }

@@ -345,8 +345,8 @@ impl ClusterReader for SimEtcd {
         .await
     }
 
-    async fn position(&self, _: &Target, _: u64) -> Result<Option<Position>> {
-        Ok(Some(Position { index: u64::MAX, revision: 1 }))
+    async fn position(&self, target: &Target, id: u64) -> Result<Option<Position>> {
+        self.0.position(target, id).await
     }
 
     async fn auth_enabled(&self, through: &[Target]) -> Result<bool> {
@@ -500,7 +500,7 @@ impl ClusterAdmin for SimEtcd {
     }
 
     async fn age_log(&self, members: &[Target], _snapshot_count: u64) -> Result<()> {
-        self.ask("age the log of", members, |_, _| Ok(())).await
+        self.ask("age the log of", members, |_, _| Ok(())).await.map(|()| self.0.state().host.age_log())
     }
 
     async fn compact(&self, through: &[Target], revision: i64) -> Result<()> {

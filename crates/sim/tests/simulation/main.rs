@@ -6,6 +6,7 @@ mod cancelled_password;
 mod clocks;
 mod dead_ends;
 mod deletions;
+mod divergence;
 mod executor_kit;
 mod hibernation;
 mod jobs;
