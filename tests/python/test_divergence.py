@@ -89,6 +89,7 @@ def test_members_that_join_after_an_upgrade_have_every_write(own_server):
     assert not cluster.inconsistency() and not cluster.quarantined()
 
 
+@pytest.mark.variant
 def test_a_learner_that_dropped_a_write_joins_again(tmp_path):
     with server_with(tmp_path, strict_members("12")) as server:
         cluster = Cluster(server.start(), LENIENT, 1)
@@ -99,6 +100,7 @@ def test_a_learner_that_dropped_a_write_joins_again(tmp_path):
         assert cluster.quarantined()
 
 
+@pytest.mark.variant
 def test_the_only_right_copy_is_reported_kept_and_restored(tmp_path):
     with server_with(tmp_path, strict_members("02")) as server:
         cluster = Cluster(server.start(), LENIENT, 3)
@@ -106,7 +108,7 @@ def test_the_only_right_copy_is_reported_kept_and_restored(tmp_path):
         cluster.resize(1)
         until("the difference is reported", lambda: "than on member 1" in cluster.inconsistency(), 60)
         assert cluster.values() == ["", "kept", ""]
-        assert "raised" not in {alarm["State"] for alarm in cetcd(server, "alarm", "list", cluster.id, "--output", "json")}
+        assert "raised" not in {alarm["State"] for alarm in cetcd(server, "alarm", cluster.id, "--output", "json")}
         activate, corrupt = 1, 2
         cluster.send(1, "root", "Maintenance/Alarm", _int_field(1, activate) + _int_field(3, corrupt))
         until("the alarm is seen", lambda: "raised a CORRUPT alarm" in cluster.inconsistency(), 60)
