@@ -19,7 +19,9 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
   const change = useChange()
   const id = instance.InstanceId
   const health = useHealth(id).data
-  const lacksBackup = health?.Hibernation === 'hibernated' && !health.FinalBackupComplete
+  // The deletion reads the final backup, and can find a fault that the health does not show yet.
+  const [wasRefused, setWasRefused] = useState(false)
+  const lacksBackup = health?.Hibernation === 'hibernated' && (!health.FinalBackupComplete || wasRefused)
   const [discards, setDiscards] = useState(false)
   if (instance.DeletionProtection) {
     return (
@@ -42,7 +44,12 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       danger
       onClose={onClose}
       onConfirm={async () => {
-        await change('DeleteEtcdInstance', discards ? { InstanceId: id, DiscardData: true } : { InstanceId: id })
+        try {
+          await change('DeleteEtcdInstance', discards ? { InstanceId: id, DiscardData: true } : { InstanceId: id })
+        } catch (error) {
+          setWasRefused(true)
+          throw error
+        }
         onDeleted?.()
       }}
     >

@@ -194,10 +194,7 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
     if delete.unprotect {
         client.call(&DisableEtcdInstanceDeletionProtectionRequest { instance_id: delete.id.clone() })?;
     }
-    client.call(&DeleteEtcdInstanceRequest {
-        instance_id: delete.id.clone(),
-        discard_data: delete.discard_data.then_some(true),
-    })?;
+    request_deletion(client, delete)?;
     if delete.no_wait {
         return Ok(());
     }
@@ -225,6 +222,23 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
         inform!("Deleted {} in {:.1} s", delete.id, began.elapsed().as_secs_f64());
     }
     report_backups_left(client, &delete.id);
+    Ok(())
+}
+
+/// Repeats the request while the service verifies the final backup of a hibernated instance.
+fn request_deletion(client: &Client, delete: &Delete) -> Result<()> {
+    let request =
+        DeleteEtcdInstanceRequest { instance_id: delete.id.clone(), discard_data: delete.discard_data.then_some(true) };
+    let began = Instant::now();
+    while let Err(error) = client.call(&request) {
+        let is_verifying =
+            matches!(error.downcast_ref::<Error>(), Some(Error::Refused { code, .. }) if code == "ResourceUnavailable");
+        if !is_verifying || began.elapsed() > Duration::from_secs(delete.timeout) {
+            return Err(error);
+        }
+        inform!("Still verifying the final backup of {}", delete.id);
+        std::thread::park_timeout(POLL_EVERY);
+    }
     Ok(())
 }
 

@@ -49,6 +49,10 @@ pub trait Backups: Send + Sync + 'static {
     /// error is a finding too.
     async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<Finding>, BackupError>;
 
+    /// Reads the whole snapshot from storage and verifies it. Call this before a step that makes the snapshot the only
+    /// copy of some data. A failure is also noted in the snapshot's record.
+    async fn read_back(&self, snapshot: &Snapshot) -> Result<(), BackupError>;
+
     /// Removes the snapshot: first what lists it, then its data. None is fine.
     async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError>;
 

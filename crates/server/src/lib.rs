@@ -25,4 +25,5 @@ pub mod storage;
 mod supervisor;
 pub mod system;
 mod tls;
+mod verifications;
 mod watching;

@@ -12,11 +12,11 @@ use cetcd_core::{
     clock::SystemClock,
 };
 use cetcd_recovery::{StoreCopies, fence};
-use cetcd_service::{AnalysisRequest, AnalysisState, BackupStorage, Transferred};
+use cetcd_service::{AnalysisRequest, AnalysisState, BackupStorage, Transferred, Unverified};
 use cetcd_store::{Store, seal::Sealer};
 use secrecy::ExposeSecret;
 
-use crate::{analyses::Analyses, settings::Settings, system::SystemEntropy};
+use crate::{analyses::Analyses, settings::Settings, system::SystemEntropy, verifications::Verifications};
 
 /// Where snapshots are while they are restored or tested, in the data directory.
 pub const WORK_DIR: &str = "backup-work";
@@ -74,12 +74,12 @@ pub fn backups(
 }
 
 /// Backup storage as the API's handlers read it.
-pub struct ForHandlers(Arc<StoredBackups>, Arc<Analyses>);
+pub struct ForHandlers(Arc<StoredBackups>, Arc<Analyses>, Verifications);
 
 impl ForHandlers {
     /// Reads from `backups`.
     pub fn new(backups: Arc<StoredBackups>) -> Self {
-        Self(Arc::clone(&backups), Analyses::new(backups))
+        Self(Arc::clone(&backups), Analyses::new(backups), Verifications::default())
     }
 }
 
@@ -95,6 +95,15 @@ impl BackupStorage for ForHandlers {
 
     async fn locate(&self, snapshot: &Snapshot) -> Finding {
         self.0.locate_one(snapshot).await
+    }
+
+    async fn verify(&self, snapshot: &Snapshot) -> Result<(), Unverified> {
+        let (backups, owned) = (Arc::clone(&self.0), snapshot.clone());
+        let read = async move {
+            let verified = backups.read_back(&owned).await;
+            verified.map_err(|error| Unverified(error.reason.replace("; the operation will be retried", "")))
+        };
+        self.2.run(&snapshot.object, read).await
     }
 
     async fn analyze(&self, request: AnalysisRequest) -> AnalysisState {

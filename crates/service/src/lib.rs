@@ -47,7 +47,7 @@ pub use handlers::{
             FileUpload, ImportFailure, ImportStorage, Imports, IncomingSnapshot, PublishedSnapshot, ReceivedSnapshot,
         },
     },
-    backups::storage::{BackupStorage, Transferred, Unlisted},
+    backups::storage::{BackupStorage, Transferred, Unlisted, Unverified},
     billing::usage::{Charging, Prices},
     data::keys::KeyAccess,
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},

@@ -148,12 +148,13 @@ action! {
         states: RECORDS except [Migrating, Releasing],
         effects: [DELETES_BACKUPS by ["InstanceId"]],
         extension: true,
-        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound],
+        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
         request: DeleteEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Whether to delete a hibernated instance whose final backup is missing or lacks the last writes. Default:
-            /// false, which refuses the request.
+            /// Whether to delete a hibernated instance whose final backup is missing, damaged or lacks the last writes.
+            /// Default: false, which reads the backup from storage first. If that takes long, the request fails with
+            /// `ResourceUnavailable` and can be repeated.
             "DiscardData" discard_data: Option<bool> => example("false");
         }
         response: DeleteEtcdInstanceResponse {}

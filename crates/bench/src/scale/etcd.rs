@@ -118,6 +118,10 @@ impl Backups for Storage {
         Ok(Vec::new())
     }
 
+    async fn read_back(&self, _: &Snapshot) -> Result<(), BackupError> {
+        Ok(())
+    }
+
     async fn remove(&self, _: &Snapshot) -> Result<(), BackupError> {
         Ok(())
     }
@@ -164,6 +168,10 @@ impl BackupStorage for Storage {
 
     async fn locate(&self, snapshot: &Snapshot) -> cetcd_core::backup::Finding {
         cetcd_core::backup::Finding::At(snapshot.location.clone().unwrap_or_default())
+    }
+
+    async fn verify(&self, _: &Snapshot) -> Result<(), cetcd_service::Unverified> {
+        Ok(())
     }
 
     async fn analyze(&self, _: cetcd_service::AnalysisRequest) -> cetcd_service::AnalysisState {

@@ -11,12 +11,15 @@ use cetcd_core::{
     reason::{Fact, Reason},
     status::{Defragmenting, Relief, UpgradeSnapshot, UpgradeState},
 };
-use cetcd_store::records::{self, Record};
+use cetcd_store::{
+    Compare, Txn,
+    records::{self, Record},
+};
 
 use super::{Subject, job::Output, required, write_status};
 use crate::{
     Error, Result, World,
-    backups::{Cluster, take_now},
+    backups::{BackupError, Cause, Cluster, take_now},
 };
 
 /// Takes a snapshot to where all backups go. A try that was cut off is found by its name
@@ -53,8 +56,14 @@ pub(super) async fn note_snapshot(world: &World, subject: &Subject<'_>, snapshot
     write_status(world, subject, &status).await
 }
 
-/// The snapshot that the change under way is to begin with: the one that is there, or one that is taken now.
+/// Returns the snapshot that the change under way begins with, after verifying it in storage.
 pub(super) async fn snapshot_for_change(world: &World, subject: &Subject<'_>, origin: Origin) -> Result<Snapshot> {
+    let snapshot = find_or_take(world, subject, origin).await?;
+    world.backups.read_back(&snapshot).await?;
+    Ok(snapshot)
+}
+
+async fn find_or_take(world: &World, subject: &Subject<'_>, origin: Origin) -> Result<Snapshot> {
     let instance = &subject.instance.value;
     let name = Snapshot::name_before_change(instance, &subject.status.value);
     let key = records::snapshot_key(&instance.id, &name);
@@ -73,6 +82,15 @@ pub(super) async fn snapshot_for_change(world: &World, subject: &Subject<'_>, or
         // Abandoned by an earlier try of the same change: tried again, since the change waits for it.
         Some(record) if record.value.contents.is_none() => {
             Record { value: Snapshot { bucket: bucket().await?, ..record.value }, ..record }
+        }
+        // It is damaged. Removing it first keeps a storage that damages every upload from filling up.
+        Some(Record { value, revision }) if value.origin == origin && value.is_stored() && !value.is_missing() => {
+            let txn = Txn::new()
+                .when(Compare::mod_revision(key, revision))
+                .then(records::put_snapshot(&Snapshot { deleting: true, ..value }));
+            world.store.txn(txn).await?;
+            let reason = format!("the snapshot {name} is damaged in backup storage, and will be taken again");
+            return Err(BackupError { reason, cause: Cause::Passing }.into());
         }
         Some(record) if !record.value.is_missing() => record,
         // A missing one is replaced under a new object name, so that its objects are never overwritten.

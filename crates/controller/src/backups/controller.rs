@@ -10,6 +10,7 @@ use cetcd_core::{
         Policy, Snapshot,
         location::next_check,
         plan::{self, Next, Observation},
+        retention,
     },
     event::{Event, EventKind, Level},
     observed::Observed,
@@ -61,6 +62,8 @@ pub struct BackupController {
     checked_at: Option<Timestamp>,
     /// Snapshots that could not be verified for a reason of ours, when that was last tried and how often.
     untried: Option<(Timestamp, u32)>,
+    /// The object that was just verified. It counts only for the deletions that follow directly.
+    intact: Option<String>,
     /// Moves when what it goes by does. Without it a restore test goes on to its end.
     woken: Option<watch::Receiver<u64>>,
 }
@@ -93,6 +96,7 @@ impl BackupController {
             search_at: Timestamp::MIN,
             checked_at: None,
             untried: None,
+            intact: None,
             woken: None,
         }
     }
@@ -121,6 +125,9 @@ impl BackupController {
         }
         let now = self.world.clock.now();
         let next = self.next(&seen, now);
+        if !matches!(next, Next::Collect { .. } | Next::Delete { .. }) {
+            self.intact = None;
+        }
         // Retention must not count a snapshot that has vanished since the last check.
         let is_due = matches!(next, Next::Collect { .. }) || self.next_check(&seen, now) <= now;
         if (is_due && self.check(&seen).await?) || self.search_if_due(&seen, now).await? {
@@ -199,8 +206,13 @@ impl BackupController {
 
     /// Records that a snapshot goes, before anything of it does: a restore that begins at the same time finds it whole, or
     /// not at all.
-    async fn give_up(&self, seen: &Records, name: &str) -> Result<BackupOutcome> {
+    async fn give_up(&mut self, seen: &Records, name: &str) -> Result<BackupOutcome> {
         let snapshot = named(seen, name)?;
+        let successor = retention::successor(&snapshot.value, seen.snapshots.iter().map(|record| &record.value));
+        if let Some(successor) = successor.filter(|one| self.intact.as_ref() != Some(&one.object)) {
+            // Policies and snapshots can change during the read, so retention decides again afterwards.
+            return Ok(if self.verify(successor).await { BackupOutcome::Acted } else { BackupOutcome::Failed });
+        }
         let txn = Txn::new()
             .when(Compare::mod_revision(records::snapshot_key(&self.id, name), snapshot.revision))
             .then(records::put_snapshot(&Snapshot { deleting: true, ..snapshot.value.clone() }));
@@ -297,7 +309,9 @@ impl BackupController {
             Ok(taken) => {
                 // There is a good backup of what a restore made: what it replaced is needed no more.
                 let restored = seen.status.restored.as_ref();
-                if restored.is_some_and(|restored| restored.at < taken.value.taken_at()) {
+                if restored.is_some_and(|restored| restored.at < taken.value.taken_at())
+                    && self.verify(&taken.value).await
+                {
                     self.world.members.drop_replaced(&self.id).await?;
                 }
                 Ok(BackupOutcome::Acted)

@@ -309,6 +309,16 @@ impl Backups for StoredBackups {
         Ok(findings)
     }
 
+    async fn read_back(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
+        let Err(failure) = self.verify(snapshot, &Progress::default()).await else { return Ok(()) };
+        let (instance, name) = (&snapshot.instance, &snapshot.name);
+        tracing::warn!(%instance, snapshot = name, error = %failure, "cannot verify a snapshot in storage");
+        if let Err(error) = self.note_failed_read(snapshot, &failure).await {
+            tracing::warn!(%instance, snapshot = name, %error, "cannot record the failed verification");
+        }
+        Err(failure)
+    }
+
     async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
         self.remove_everywhere(snapshot).await
     }

@@ -56,19 +56,24 @@ pub enum Sighting {
 pub enum Finding {
     /// The snapshot is at this location.
     At(String),
+    /// The snapshot is still at this location, but its data changed size, as the second text describes.
+    Resized(String, String),
     /// The snapshot cannot be used, for this reason.
     Unusable(TroubleKind, String),
 }
 
 /// Decides where a snapshot is. `sightings` starts with the recorded location, or with the `configured` one if the record
-/// has none. Further sightings never change a result of [`Finding::At`], so the caller may stop looking then.
+/// has none. Further sightings can change only a result of [`Finding::Unusable`], so the caller may stop at any other.
 pub fn find(snapshot: &Snapshot, configured: &str, sightings: &[(String, Sighting)]) -> Finding {
     let Some(((expected, first), others)) = sightings.split_first() else {
         return Finding::Unusable(TroubleKind::Unreadable, "no location was checked".to_owned());
     };
     // Data that changed size in place is for a restore test to judge. Data that is just arriving is not.
     let stayed = snapshot.location.is_some() && !snapshot.is_missing();
-    if *first == Sighting::Complete || (stayed && matches!(first, Sighting::WrongSize(_))) {
+    if stayed && matches!(first, Sighting::WrongSize(_)) {
+        return Finding::Resized(expected.clone(), describe(snapshot, expected, first));
+    }
+    if *first == Sighting::Complete {
         return Finding::At(expected.clone());
     }
     // An outage must not send a record back to a leftover copy in an earlier location.
@@ -121,6 +126,15 @@ impl Snapshot {
         self.trouble.as_ref().is_some_and(|trouble| trouble.kind == TroubleKind::Missing)
     }
 
+    /// Records that the stored bytes are wrong. Retention stops counting the snapshot, and deletes it only if a restore
+    /// test confirms the damage.
+    pub fn note_damage(&mut self, message: String, now: Timestamp) {
+        if self.restore_test.as_ref().is_none_or(|test| test.passed) {
+            self.restore_test = Some(RestoreTestReport { at: now, passed: false, message, millis: 0 });
+            self.test_wanted = true;
+        }
+    }
+
     /// Records the result of a check. A location is recorded only if the objects were found there.
     pub fn note(&mut self, finding: Finding, now: Timestamp) {
         if self.restore_test.as_ref().is_some_and(RestoreTestReport::only_found_nothing) {
@@ -135,6 +149,10 @@ impl Snapshot {
                     self.test_error.clear();
                 }
                 self.location = Some(location);
+            }
+            Finding::Resized(location, reason) => {
+                self.note(Finding::At(location), now);
+                self.note_damage(format!("the snapshot is damaged: {reason}"), now);
             }
             Finding::Unusable(kind, reason) => {
                 let since = self.trouble.as_ref().filter(|known| known.kind == kind).map_or(now, |known| known.since);
@@ -163,7 +181,7 @@ mod tests {
     /// The location or the kind of trouble, with "new" as the configured location.
     fn found<const N: usize>(snapshot: &Snapshot, sightings: [(&str, Sighting); N]) -> String {
         match find(snapshot, "new", &sightings.map(|(location, sighting)| (location.to_owned(), sighting))) {
-            Finding::At(location) => location,
+            Finding::At(location) | Finding::Resized(location, _) => location,
             Finding::Unusable(kind, _) => format!("{kind:?}"),
         }
     }
@@ -207,6 +225,17 @@ mod tests {
         snapshot.note(Finding::Unusable(TroubleKind::Missing, String::new()), at(200));
         assert_eq!(found(&snapshot, [("new", WrongSize(7))]), "Missing");
         assert_eq!(found(&snapshot, [("new", refused())]), "Missing");
+    }
+
+    #[test]
+    fn truncated_snapshot_is_not_good_and_is_tested_once() {
+        let mut snapshot = Snapshot { restore_test: Some(report(true, "")), ..recorded_at(Some("new")) };
+        let finding = find(&snapshot, "new", &[("new".to_owned(), WrongSize(7))]);
+        snapshot.note(finding.clone(), at(200));
+        assert!(!snapshot.is_good() && snapshot.test_wanted);
+        snapshot.test_wanted = false;
+        snapshot.note(finding, at(300));
+        assert!(!snapshot.is_good() && !snapshot.test_wanted);
     }
 
     #[test]

@@ -59,6 +59,18 @@ pub fn surplus<'a>(policies: &[Policy], snapshots: &'a [Snapshot]) -> Vec<&'a Sn
     surplus
 }
 
+/// The snapshot that must be intact in storage before retention deletes `surplus`: the newest good one of its policy, or of
+/// the instance if it has no policy. `None` if deleting `surplus` loses nothing.
+pub fn successor<'a>(surplus: &Snapshot, snapshots: impl Iterator<Item = &'a Snapshot>) -> Option<&'a Snapshot> {
+    if !surplus.is_good() {
+        return None;
+    }
+    snapshots
+        .filter(|one| one.is_good() && !is_in_doubt(one))
+        .filter(|one| surplus.policy().is_none() || one.policy() == surplus.policy())
+        .max_by_key(|one| (one.taken_at(), name(one)))
+}
+
 /// Whether `after` may delete a backup sooner than `before` would: one of its rules keeps fewer backups, or covers less time.
 /// A shorter interval counts, because new backups then replace the old ones faster.
 pub fn is_shortened(before: &Policy, after: &Policy) -> bool {
@@ -139,6 +151,13 @@ mod tests {
             }
             assert_eq!(names(&surplus(&[policy("p", 100, 1)], &all)), ["p-200"]);
         }
+    }
+
+    #[test]
+    fn successor_is_the_newest_good_snapshot_of_the_policy() {
+        let all = [taken("p", 100), taken("p", 200), failed_restore_test(taken("p", 300)), taken("q", 400)];
+        assert_eq!(successor(&all[0], all.iter()), Some(&all[1]));
+        assert_eq!(successor(&all[2], all.iter()), None);
     }
 
     #[test]

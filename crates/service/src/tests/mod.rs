@@ -164,7 +164,7 @@ impl Bench {
             sites: Some(Arc::new(release::Sites)),
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
-            storage: Arc::new(Storage { snapshots: Vec::new(), transfers: Arc::clone(&transfers) }),
+            storage: Arc::new(Storage { transfers: Arc::clone(&transfers), ..Storage::default() }),
             buckets: crate::AllowedBuckets::default(),
             key_access: KeyAccess::Write,
             audit: None,
@@ -354,6 +354,8 @@ fn networks() -> Networks {
 pub struct Storage {
     /// What a listing returns.
     pub snapshots: Vec<Snapshot>,
+    /// The names of the snapshots that fail verification.
+    pub damaged: Vec<String>,
     pub transfers: Arc<Mutex<HashMap<String, Transferred>>>,
 }
 
@@ -366,6 +368,10 @@ impl BackupStorage for Storage {
 
     async fn locate(&self, _: &Snapshot) -> Finding {
         Finding::At("file:///backups".to_owned())
+    }
+
+    async fn verify(&self, snapshot: &Snapshot) -> Result<(), crate::Unverified> {
+        if self.damaged.contains(&snapshot.name) { Err(crate::Unverified("it is damaged".to_owned())) } else { Ok(()) }
     }
 
     async fn analyze(&self, _: crate::AnalysisRequest) -> crate::AnalysisState {

@@ -92,6 +92,25 @@ async fn an_instance_that_is_not_paid_for_is_deleted_late_and_only_after_a_last_
 }
 
 #[tokio::test]
+async fn expired_instance_outlives_a_damaged_last_backup_and_gets_another() {
+    let (mut bench, id, since) = isolated().await;
+    let now = later(since, 2 * DAY);
+    bench.service.end_expired(now).await;
+    let mut last = Snapshot::clone(&bench.service.view.snapshots_of(&id)[0]);
+    last.state = SnapshotState::Done;
+    bench.write(Txn::new().then(records::put_snapshot(&last))).await;
+    bench.service.storage = Arc::new(Storage { damaged: vec![last.name.clone()], ..Storage::default() });
+    bench.service.end_expired(now).await;
+    assert!(!bench.instance(&id).await.spec.requests.deleting);
+
+    last.note_damage("it is damaged".to_owned(), now);
+    bench.write(Txn::new().then(records::put_snapshot(&last))).await;
+    bench.service.end_expired(now).await;
+    assert!(!bench.instance(&id).await.spec.requests.deleting);
+    assert!(bench.service.view.snapshots_of(&id).iter().any(|one| one.is_open()));
+}
+
+#[tokio::test]
 async fn nothing_is_changed_of_an_instance_that_is_not_paid_for() {
     let (bench, id, _) = isolated().await;
     let larger = ModifyEtcdSettingsRequest { instance_id: id.to_string(), disk_size: Some(40), ..Default::default() };

@@ -17,6 +17,9 @@ use jiff::Timestamp;
 use super::EVERY;
 use crate::Service;
 
+/// Retention never deletes last backups, so only this many are attempted.
+const MAX_LAST_BACKUPS: usize = 5;
+
 /// Backs up and then deletes instances whose prepaid period has expired.
 #[derive(Clone)]
 pub struct Expiry<S> {
@@ -59,9 +62,9 @@ impl Service {
         let (id, context) = (instance.id.to_string(), self.as_root(&instance.account, &instance.region, now));
         // No client has written since: whichever came after has everything.
         let is_last =
-            |snapshot: &Snapshot| snapshot.is_stored() && snapshot.trouble.is_none() && snapshot.taken_at() >= since;
+            |snapshot: &Snapshot| snapshot.is_good() && snapshot.trouble.is_none() && snapshot.taken_at() >= since;
         let snapshots = self.view.snapshots_of(&instance.id);
-        if !snapshots.iter().any(|snapshot| is_last(snapshot)) {
+        let Some(last) = snapshots.iter().filter(|one| is_last(one)).max_by_key(|one| one.taken_at()) else {
             if snapshots.iter().any(|snapshot| snapshot.is_open()) {
                 return Ok(());
             }
@@ -73,11 +76,17 @@ impl Service {
                 let request = WakeEtcdInstanceRequest { instance_id: id };
                 return self.perform::<WakeEtcdInstance>(&context, request).await.map(drop);
             }
-            let snapshot_name = format!("last-{}", since.strftime("%Y%m%dT%H%M%SZ"));
+            let snapshot_name = last_backup_name(since, &snapshots);
             let wanted = CreateEtcdSnapshotRequest { instance_id: id, snapshot_name, user: None, password: None };
             return self.perform::<CreateEtcdSnapshot>(&context, wanted).await.map(drop);
-        }
+        };
         if now.duration_since(since) < self.charging.keep {
+            return Ok(());
+        }
+        // A failure is logged and noted in the snapshot's record, which leads to another backup.
+        let is_intact = matches!(self.verify_objects(last).await, Some(Ok(())));
+        // The instance may have been renewed or paused during the read.
+        if !is_intact || self.stored(&context, &id).await?.value != *instance {
             return Ok(());
         }
         let keep_backups = |instance: &mut Instance| {
@@ -92,4 +101,13 @@ impl Service {
         let request = DeleteEtcdInstanceRequest { instance_id: id, discard_data: Some(true) };
         self.perform::<DeleteEtcdInstance>(&context, request).await.map(drop)
     }
+}
+
+/// A free name for the last backup. If none is left, returns one in use, which the request refuses.
+fn last_backup_name(since: Timestamp, snapshots: &[Arc<Snapshot>]) -> String {
+    let first = format!("last-{}", since.strftime("%Y%m%dT%H%M%SZ"));
+    let free = std::iter::once(first.clone())
+        .chain((2..=MAX_LAST_BACKUPS).map(|number| format!("{first}-{number}")))
+        .find(|name| snapshots.iter().all(|one| one.name != *name));
+    free.unwrap_or(first)
 }

@@ -120,6 +120,14 @@ impl Backups for SimBackups {
         self.effect("look for the snapshots of", &first.instance, apply, |_| {}).await
     }
 
+    async fn read_back(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
+        let apply = |state: &mut State| match state.flaw {
+            Flaw::TrustsSnapshotRecords => Ok(()),
+            _ => state.read(snapshot).map(drop),
+        };
+        self.effect("read back a snapshot of", &snapshot.instance, apply, |_| {}).await
+    }
+
     async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
         let apply = |state: &mut State| {
             if snapshot.location.as_deref().is_some_and(|location| state.host.storage.unreadable.contains(location)) {

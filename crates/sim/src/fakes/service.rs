@@ -100,6 +100,10 @@ impl BackupStorage for Outside {
         }
     }
 
+    async fn verify(&self, snapshot: &Snapshot) -> Result<(), cetcd_service::Unverified> {
+        SimBackups(self.0.clone()).read_back(snapshot).await.map_err(|error| cetcd_service::Unverified(error.reason))
+    }
+
     async fn analyze(&self, _: cetcd_service::AnalysisRequest) -> cetcd_service::AnalysisState {
         cetcd_service::AnalysisState::Failed("simulated snapshots have no keys".to_owned())
     }

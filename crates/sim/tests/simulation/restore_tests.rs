@@ -47,6 +47,10 @@ impl Backups for Endless {
         self.of.stored(instance, bucket).await
     }
 
+    async fn read_back(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
+        self.of.read_back(snapshot).await
+    }
+
     async fn remove(&self, snapshot: &Snapshot) -> Result<(), BackupError> {
         self.of.remove(snapshot).await
     }

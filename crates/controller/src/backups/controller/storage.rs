@@ -46,6 +46,12 @@ impl BackupController {
         Ok(changed)
     }
 
+    /// Reads a snapshot back from storage, and returns whether it is intact.
+    pub(super) async fn verify(&mut self, snapshot: &Snapshot) -> bool {
+        self.intact = self.world.backups.read_back(snapshot).await.is_ok().then(|| snapshot.object.clone());
+        self.intact.is_some()
+    }
+
     fn report(&self, snapshot: &Snapshot, now: Timestamp) -> Event {
         let Some(trouble) = &snapshot.trouble else {
             tracing::info!(instance = %self.id, snapshot = snapshot.name, "a missing snapshot was found again");

@@ -71,7 +71,7 @@ impl<'a> Search<'a> {
                 self.backups.suspect();
             }
             sightings.push((name, sighting));
-            if let found @ Finding::At(_) = find(snapshot, &configured, &sightings) {
+            if let found @ (Finding::At(_) | Finding::Resized(..)) = find(snapshot, &configured, &sightings) {
                 return found;
             }
         }
@@ -125,7 +125,7 @@ impl<'a> Search<'a> {
     async fn place_of(mut self, snapshot: &Snapshot) -> Result<Place, BackupError> {
         let name = &snapshot.name;
         let (kind, reason) = match self.find(snapshot, false).await {
-            Finding::At(location) => match self.listed.remove(&location) {
+            Finding::At(location) | Finding::Resized(location, _) => match self.listed.remove(&location) {
                 Some(listed) => return Ok(listed?.0),
                 None => (TroubleKind::Unreadable, location),
             },
@@ -181,6 +181,34 @@ impl StoredBackups {
 
     /// Records a snapshot's location. Returns `false` if the snapshot was deleted.
     async fn switch(&self, snapshot: &Snapshot, location: &str, is_verified: bool) -> Result<bool, BackupError> {
+        self.change_record(snapshot, |record| {
+            if is_verified {
+                // The bytes are the same, so the last restore test still applies.
+                (record.location, record.trouble) = (Some(location.to_owned()), None);
+            }
+            record.note(Finding::At(location.to_owned()), self.dependencies.clock.now());
+        })
+        .await
+    }
+
+    /// Records why a snapshot could not be verified, so that the status and retention stop relying on it.
+    pub(super) async fn note_failed_read(&self, snapshot: &Snapshot, error: &BackupError) -> Result<bool, BackupError> {
+        let now = self.dependencies.clock.now();
+        self.change_record(snapshot, |record| match error.cause {
+            Cause::Damaged => record.note_damage(error.reason.clone(), now),
+            Cause::Missing => record.note(Finding::Unusable(TroubleKind::Missing, error.reason.clone()), now),
+            // This is no verdict. It makes the next check open the objects instead of only listing them.
+            _ if record.test_error.is_empty() => {
+                record.test_error.clone_from(&error.reason);
+                record.test_wanted = true;
+            }
+            _ => {}
+        })
+        .await
+    }
+
+    /// Changes the record of a stored snapshot. Returns `false` if the snapshot was deleted.
+    async fn change_record(&self, snapshot: &Snapshot, change: impl Fn(&mut Snapshot)) -> Result<bool, BackupError> {
         let (store, key) =
             (self.dependencies.store.as_ref(), records::snapshot_key(&snapshot.instance, &snapshot.name));
         loop {
@@ -189,11 +217,7 @@ impl StoredBackups {
                 |present: &Record<Snapshot>| present.value.object == snapshot.object && present.value.is_stored();
             let Some(Record { value: before, revision }) = present.filter(is_same) else { return Ok(false) };
             let mut after = before.clone();
-            if is_verified {
-                // The bytes are the same, so the last restore test still applies.
-                (after.location, after.trouble) = (Some(location.to_owned()), None);
-            }
-            after.note(Finding::At(location.to_owned()), self.dependencies.clock.now());
+            change(&mut after);
             let txn = Txn::new().when(Compare::mod_revision(key.clone(), revision)).then(records::put_snapshot(&after));
             if after == before || store.txn(txn).await?.succeeded {
                 return Ok(true);

@@ -20,6 +20,9 @@ pub trait BackupStorage: Send + Sync + 'static {
     /// Looks for a stored snapshot's objects.
     async fn locate(&self, snapshot: &Snapshot) -> Finding;
 
+    /// Reads the whole snapshot and verifies it. If the call is dropped, the read continues and the next call joins it.
+    async fn verify(&self, snapshot: &Snapshot) -> Result<(), Unverified>;
+
     /// Starts an analysis, or joins the same one. Returns within a few seconds. The analysis continues only while it is
     /// asked for again.
     async fn analyze(&self, request: AnalysisRequest) -> AnalysisState;
@@ -33,6 +36,11 @@ pub trait BackupStorage: Send + Sync + 'static {
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
 pub struct Unlisted(pub Box<dyn std::error::Error + Send + Sync>);
+
+/// Why a stored snapshot is not known to be intact.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{0}")]
+pub struct Unverified(pub String);
 
 /// The progress of an upload or a download.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -52,6 +60,11 @@ impl Service {
             let kind = snapshot.trouble.as_ref().map_or(TroubleKind::Unreadable, |trouble| trouble.kind);
             Finding::Unusable(kind, format!("the backup storage did not respond within {} s", LIMIT.as_secs()))
         })
+    }
+
+    /// Verifies a snapshot in storage. Returns `None` if it is still being read.
+    pub(crate) async fn verify_objects(&self, snapshot: &Snapshot) -> Option<Result<(), Unverified>> {
+        self.within(LIMIT, self.storage.verify(snapshot)).await
     }
 
     /// Refuses an in-place restore whose first step, a backup of the present data, would fail.

@@ -44,7 +44,7 @@ impl Handler<DeleteEtcdInstance> for Service {
                 return Err(protected(&current.value));
             }
             if request.discard_data != Some(true) {
-                self.require_final_backup(&current.value)?;
+                self.require_final_backup(&current.value).await?;
             }
             let mut instance = current.value.clone();
             instance.spec.requests.deleting = true;

@@ -1,5 +1,7 @@
 //! HibernateEtcdInstance and WakeEtcdInstance, and the final backup.
 
+use std::sync::Arc;
+
 use cetcd_api::{
     Code, Error,
     actions::{
@@ -9,6 +11,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance,
+    backup::Snapshot,
     expiry::user_ca_not_valid,
     hibernation::{Hibernate, is_hibernated},
     progress::phase,
@@ -24,9 +27,18 @@ use crate::{
 
 /// The snapshot that was taken for a hibernation.
 pub(crate) struct FinalBackup {
-    pub name: String,
+    pub snapshot: Arc<Snapshot>,
     /// Whether it is known to have the last revision that the members wrote.
     pub is_complete: bool,
+}
+
+fn still_verifying(instance: &Instance) -> Error {
+    let id = &instance.id;
+    Error::new(
+        Code::ResourceUnavailable,
+        format!("The final backup of `{id}` is still being verified, so nothing was deleted. Repeat the request."),
+        format!("实例 `{id}` 的最终备份仍在校验中，尚未删除任何内容。请重新发送请求。"),
+    )
 }
 
 impl Handler<HibernateEtcdInstance> for Service {
@@ -128,27 +140,38 @@ impl Service {
         state.map(str::to_owned)
     }
 
-    /// The final backup, if it can be restored.
+    /// The final backup, unless its record shows that it cannot be restored.
     pub(crate) fn final_backup(&self, instance: &Instance) -> Option<FinalBackup> {
         let status = self.view.status(&instance.id).filter(|status| status.hibernation.is_some())?;
         let name = status.final_backup.clone()?;
         let snapshots = self.view.snapshots_of(&instance.id);
         let snapshot = snapshots.iter().find(|one| one.name == name && one.is_good() && one.trouble.is_none())?;
         let revision = snapshot.contents.as_ref()?.revision;
-        Some(FinalBackup { name, is_complete: status.final_revision.is_some_and(|last| revision >= last) })
+        Some(FinalBackup {
+            snapshot: Arc::clone(snapshot),
+            is_complete: status.final_revision.is_some_and(|last| revision >= last),
+        })
     }
 
     /// Refuses to delete a hibernated instance whose members have the only copy of some data. An owner who has the backups
     /// deleted too wants no copy.
-    pub(crate) fn require_final_backup(&self, instance: &Instance) -> Result<(), Error> {
+    pub(crate) async fn require_final_backup(&self, instance: &Instance) -> Result<(), Error> {
         let id = &instance.id;
         let is_stopped =
             instance.spec.cluster.hibernate.is_some() && self.view.status(id).is_some_and(|status| status.is_dormant());
         let (problem, problem_zh) = match self.final_backup(instance) {
             _ if !is_stopped || instance.spec.meta.delete_backups => return Ok(()),
-            Some(backup) if backup.is_complete => return Ok(()),
-            Some(_) => ("its final backup may lack the last writes", "最终备份可能缺少最后的写入"),
-            None => ("it has no usable final backup", "没有可用的最终备份"),
+            Some(backup) if backup.is_complete => match self.verify_objects(&backup.snapshot).await {
+                Some(Ok(())) => return Ok(()),
+                Some(Err(error)) => {
+                    (format!("its final backup failed verification: {error}"), format!("最终备份未通过校验：{error}"))
+                }
+                None => return Err(still_verifying(instance)),
+            },
+            Some(_) => {
+                ("its final backup may lack the last writes".to_owned(), "最终备份可能缺少最后的写入".to_owned())
+            }
+            None => ("it has no usable final backup".to_owned(), "没有可用的最终备份".to_owned()),
         };
         Err(Error::new(
             Code::OperationDenied,

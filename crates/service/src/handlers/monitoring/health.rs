@@ -38,7 +38,7 @@ impl Handler<DescribeEtcdHealth> for Service {
             healthy: is_healthy(&conditions) && self.is_awake(&instance),
             hibernation: self.hibernation_state(&instance),
             final_backup_complete: backup.as_ref().map(|backup| backup.is_complete),
-            final_backup: backup.map(|backup| backup.name),
+            final_backup: backup.map(|backup| backup.snapshot.name.clone()),
             conditions: Some(
                 conditions.iter().map(|condition| shown(context, &instance, condition, step.as_ref())).collect(),
             ),
