@@ -48,6 +48,15 @@ impl Repository {
         Ok(Inventory { instance: instance.clone(), sizes })
     }
 
+    /// Checks that a deleted snapshot is no longer listed. A deletion also reports success for a 404 that a proxy caused.
+    pub async fn check_deleted(&self, instance: &InstanceId, id: &SnapshotId) -> Result<()> {
+        if self.inventory(instance).await?.sighting(id, 0) == Sighting::Absent {
+            return Ok(());
+        }
+        let reason = "it is still listed after its deletion".to_owned();
+        Err(Error::Unavailable { doing: format!("remove snapshot {id}"), reason })
+    }
+
     /// Checks that a snapshot's objects can be opened. A storage may list objects that it refuses to read.
     pub async fn check_readable(&self, instance: &InstanceId, id: &SnapshotId) -> Result<()> {
         for part in [Part::Manifest, Part::Data] {

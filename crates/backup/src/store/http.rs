@@ -3,8 +3,8 @@
 use std::{io, time::Duration};
 
 use cetcd_http::{Client, Error, Options, Trust};
-use futures::StreamExt;
-use http::{Request, Response};
+use futures::{StreamExt, TryStreamExt, stream};
+use http::{Request, Response, StatusCode, response::Parts};
 use opendal::{Buffer, HttpBody, HttpTransport};
 use sync_wrapper::SyncStream;
 
@@ -12,6 +12,8 @@ use crate::location::Bucket;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 const KEEP_ALIVE: Duration = Duration::from_mins(1);
+/// How many bytes of a doubtful response are read to tell who sent it.
+const SNIFFED: usize = 1024;
 
 /// Sends the requests of one bucket. Redirects are not followed, because a signature is valid for one host.
 pub struct Transport(Client);
@@ -52,11 +54,44 @@ impl HttpTransport for Transport {
         let (parts, body) = response.map_err(|error| broken("send a request", &error))?.into_parts();
         let length =
             parts.headers.get(http::header::CONTENT_LENGTH).and_then(|value| value.to_str().ok()?.parse().ok());
-        let pieces =
-            body.into_stream().map(|piece| piece.map(Buffer::from).map_err(|error| broken("read a response", &error)));
+        let mut pieces = body
+            .into_stream()
+            .map(|piece| piece.map(Buffer::from).map_err(|error| broken("read a response", &error)))
+            .fuse();
+        let mut start = Vec::new();
+        if !is_head && is_doubtful(&parts) {
+            while start.len() < SNIFFED
+                && let Some(piece) = pieces.try_next().await?
+            {
+                start.extend(piece.to_vec());
+            }
+            require_storage(&parts, &start)?;
+        }
+        let pieces = stream::iter((!start.is_empty()).then(|| Ok(Buffer::from(start)))).chain(pieces);
         // A response to HEAD has a length but no body.
         Ok(Response::from_parts(parts, HttpBody::new(SyncStream::new(pieces), length.filter(|_| !is_head))))
     }
+}
+
+/// Whether opendal would draw a conclusion about an object from a response that a proxy may have written.
+fn is_doubtful(response: &Parts) -> bool {
+    let content_type = response.headers.get(http::header::CONTENT_TYPE);
+    let is_html = content_type.is_some_and(|value| value.as_bytes().starts_with(b"text/html"));
+    response.status == StatusCode::NOT_FOUND || (response.status.is_success() && is_html)
+}
+
+/// Refuses a 404 without the storage's error code or request ID, and a web page in place of a result.
+fn require_storage(response: &Parts, body: &[u8]) -> opendal::Result<()> {
+    let text = String::from_utf8_lossy(body).trim_start().to_ascii_lowercase();
+    let is_page = text.starts_with("<!doctype html") || text.starts_with("<html");
+    let has_id = ["x-amz-request-id", "x-cos-request-id"].into_iter().any(|name| response.headers.contains_key(name));
+    let has_code = text.contains("<error") && text.contains("<code>");
+    if !is_page && (response.status.is_success() || has_id || has_code) {
+        return Ok(());
+    }
+    let status = response.status.as_u16();
+    let message = format!("HTTP {status} came from a proxy or another server, not from the storage");
+    Err(opendal::Error::new(opendal::ErrorKind::ConfigInvalid, message))
 }
 
 /// A request that got no complete response. It is retried unless the certificate was rejected.

@@ -260,6 +260,8 @@ impl StoredBackups {
             removed = limited(place.repository.delete(&snapshot.instance, id)).await;
             if removed.is_ok() && snapshot.contents.is_none() {
                 place.repository.abort_uploads(&snapshot.instance, id).await;
+            } else if removed.is_ok() {
+                removed = limited(place.repository.check_deleted(&snapshot.instance, id)).await;
             }
             if !removed.as_ref().is_err_and(|error| error.cause == Cause::Denied) {
                 break;
