@@ -85,3 +85,9 @@ test('the newest snapshot is one that is there, the newest restore test one that
   expect([newest?.Name, proved?.Name, stored]).toEqual(['b', 'a', 12])
   expect(digest([])).toEqual({ stored: 0 })
 })
+
+test('a late backup counts from its start, not from its scheduled time', () => {
+  const late = { Name: 'late', State: 'done', RequestedAt: '2026-01-01', StartedAt: '2026-01-03' }
+  const manual = { Name: 'manual', State: 'done', RequestedAt: '2026-01-02', StartedAt: '2026-01-02' }
+  expect(digest([manual, late]).newest).toBe(late)
+})

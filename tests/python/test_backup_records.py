@@ -77,3 +77,19 @@ def test_retention_keeps_a_good_backup_over_newer_damaged_ones(own_server, versi
     api = Sdk(server.start())
     until("retention has kept one", lambda: len(backups(api, instance, policy="one")) == 1, 120)
     assert one(api, instance, "good")
+
+
+def test_backup_is_shown_with_the_time_of_its_data(own_server, version, tmp_path):
+    server, api = own_server, Sdk(own_server)
+    instance, _, _ = made(server, version, tmp_path, 1)
+    quiet(api, instance)
+    first, late = taken(api, instance, "interrupted"), taken(api, instance, "late")
+    server.stop()
+    edit(server, f"/snapshots/{instance}/late", lambda record: record.update(requested_at="2020-01-01T00:00:00Z"))
+    # As after a crash between the upload and its record.
+    edit(server, f"/snapshots/{instance}/interrupted", lambda record: record.update(state="running", contents=None, ended_at=None))
+    api = Sdk(server.start())
+    until("the record is completed", lambda: one(api, instance, "interrupted")["State"] == "done")
+    assert f"Last backup: late, taken at {late['StartedAt']}" in cetcd(server, "status", instance)
+    assert backups(api, instance)[0]["Name"] == "late"
+    assert one(api, instance, "interrupted")["StartedAt"] <= first["EndedAt"]

@@ -184,7 +184,8 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
 
 fn last_backup(backups: &[EtcdBackup]) -> String {
     let done = backups.iter().filter(|backup| backup.state == "done");
-    let Some(last) = done.max_by_key(|backup| &backup.requested_at) else {
+    // The list has the newest first, which decides between backups of the same second.
+    let Some(last) = done.rev().max_by_key(|backup| taken_at(backup)) else {
         return "No usable backup yet.".to_owned();
     };
     let verification = match last.proof_state.as_str() {
@@ -192,7 +193,12 @@ fn last_backup(backups: &[EtcdBackup]) -> String {
         "failed" => "it FAILED its restore test",
         _ => "its restore test has not run yet",
     };
-    format!("Last backup: {}, taken at {}; {verification}.", last.name, last.requested_at)
+    format!("Last backup: {}, taken at {}; {verification}.", last.name, taken_at(last))
+}
+
+/// The time of a backup's data. A late backup was scheduled for an earlier time.
+fn taken_at(backup: &EtcdBackup) -> &str {
+    backup.started_at.as_ref().unwrap_or(&backup.requested_at)
 }
 
 /// Waits, and says at the end what kept it where that was in vain.

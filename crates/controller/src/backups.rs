@@ -25,6 +25,7 @@ use cetcd_core::{
     backup::{Contents, Finding, Outline, RestoreTestReport, Snapshot},
 };
 use cetcd_runtime::Software;
+use jiff::Timestamp;
 
 pub use controller::{BackupController, BackupOutcome};
 pub use metrics::BackupMetrics;
@@ -99,6 +100,8 @@ pub struct Taken {
     pub contents: Contents,
     /// Where it was written.
     pub location: String,
+    /// The start of an earlier attempt, if that one stored the data.
+    pub earlier_start: Option<Timestamp>,
 }
 
 /// The member that a snapshot is taken from.

@@ -82,7 +82,7 @@ export const common = {
   'column.field': 'Field',
   'column.instance': 'Instance',
   'column.kept': 'Snapshots kept',
-  'column.keys': 'Keys',
+  'column.keyRevisions': 'Key revisions',
   'column.meaning': 'Description',
   'column.health': 'Health',
   'column.members': 'Members',

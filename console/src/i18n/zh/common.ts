@@ -76,7 +76,7 @@ export const common: Record<keyof typeof en, string> = {
   'column.field': '字段',
   'column.instance': '实例',
   'column.kept': '保留份数',
-  'column.keys': '键数量',
+  'column.keyRevisions': '键修订数',
   'column.meaning': '说明',
   'column.health': '健康',
   'column.members': '成员',

@@ -5,7 +5,7 @@ import { useT } from '../../i18n'
 import { Empty, Failure, Waiting } from '../../ui/States'
 import { Button } from '../../ui/td'
 import { Time } from '../../ui/Time'
-import { bytes, digest, useBackups, type Policy, type Snapshot } from '../snapshots/backups'
+import { bytes, digest, takenAt, useBackups, type Policy, type Snapshot } from '../snapshots/backups'
 import { CreateSnapshot, DeletePolicy, DeleteSnapshot, EditPolicy, EditRetention, RestoreSnapshot, VerifySnapshot } from '../snapshots/dialogs'
 import { ShareSnapshot } from '../snapshots/ShareSnapshot'
 import { PolicyTable, SnapshotTable, type SnapshotActions } from '../snapshots/tables'
@@ -100,7 +100,7 @@ function Glance({ snapshots, policies }: { snapshots: Snapshot[]; policies: Poli
     <dl className="tiles">
       <div className="tile">
         <dt>{t('snapshots.newest')}</dt>
-        <dd>{newest ? <Time at={newest.RequestedAt} /> : t('snapshots.noneYet')}</dd>
+        <dd>{newest ? <Time at={takenAt(newest)} /> : t('snapshots.noneYet')}</dd>
       </div>
       <div className="tile">
         <dt>{t('snapshots.proved')}</dt>

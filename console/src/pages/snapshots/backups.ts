@@ -71,6 +71,11 @@ export function useBackups(id: string) {
   })
 }
 
+/** The time of a snapshot's data. A late backup was scheduled for an earlier time. */
+export function takenAt(snapshot: Snapshot): string | undefined {
+  return snapshot.StartedAt ?? snapshot.RequestedAt
+}
+
 /** What matters of all snapshots at a glance. */
 export interface Digest {
   /** The newest that is there. */
@@ -84,7 +89,7 @@ export interface Digest {
 export function digest(snapshots: Snapshot[]): Digest {
   const latest = (from: Snapshot[], when: (snapshot: Snapshot) => string | null | undefined) =>
     from.reduce<Snapshot | undefined>((best, one) => (!best || (when(one) ?? '') > (when(best) ?? '') ? one : best), undefined)
-  const newest = latest(snapshots.filter((one) => one.State === 'done'), (one) => one.RequestedAt)
+  const newest = latest(snapshots.filter((one) => one.State === 'done'), takenAt)
   const proved = latest(snapshots.filter((one) => one.ProvedAt), (one) => one.ProvedAt)
   const stored = snapshots.reduce((sum, one) => sum + (one.StoredSize ?? 0), 0)
   return { ...(newest ? { newest } : {}), ...(proved ? { proved } : {}), stored }

@@ -6,7 +6,7 @@ import { Status } from '../../ui/Status'
 import { Scrolling, Table, useDisclosure } from '../../ui/Table'
 import { Button } from '../../ui/td'
 import { duration, Time } from '../../ui/Time'
-import { bytes, interval, type Policy, type Snapshot } from './backups'
+import { bytes, interval, type Policy, type Snapshot, takenAt } from './backups'
 
 export interface SnapshotActions {
   restore?: (snapshot: Snapshot) => void
@@ -51,8 +51,8 @@ export function SnapshotTable({ snapshots, actions }: { snapshots: Snapshot[]; a
             cell: (snapshot) => <Status of="state" value={snapshot.State ?? ''} />,
           },
           { title: t('column.size'), cell: (snapshot) => bytes(snapshot.Size) },
-          { title: t('column.keys'), shown: details, cell: (snapshot) => snapshot.Keys ?? '–' },
-          { title: t('column.taken'), shown: details, cell: (snapshot) => <Time at={snapshot.RequestedAt} /> },
+          { title: t('column.keyRevisions'), shown: details, cell: (snapshot) => snapshot.Keys ?? '–' },
+          { title: t('column.taken'), shown: details, cell: (snapshot) => <Time at={takenAt(snapshot)} /> },
           { title: t('column.proof'), shown: details, cell: (snapshot) => <Proof snapshot={snapshot} /> },
         ]}
         actions={(snapshot) => <SnapshotButtons snapshot={snapshot} actions={actions} />}

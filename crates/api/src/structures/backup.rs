@@ -35,7 +35,8 @@ structure! {
         "ExpectedBytes" expected_bytes: Option<u64> => example("1048576");
         /// When the backup was requested or scheduled, RFC 3339 in UTC.
         "RequestedAt" requested_at: String => example("2026-11-23T10:00:00Z");
-        /// When the last attempt started, RFC 3339 in UTC. Null before the first attempt.
+        /// When the last attempt started, RFC 3339 in UTC. Null before the first attempt. For a complete backup, this
+        /// is the time of its data.
         "StartedAt" started_at: Option<String> => example("2026-11-23T10:00:00Z");
         /// When the last attempt finished, RFC 3339 in UTC. Null until it finishes.
         "EndedAt" ended_at: Option<String> => example("2026-11-23T10:00:02Z");

@@ -107,7 +107,7 @@ impl Backups for Storage {
             stored_bytes: 4000,
             sha256: String::new(),
         };
-        Ok(Taken { contents, location: String::new() })
+        Ok(Taken { contents, location: String::new(), earlier_start: None })
     }
 
     async fn locate(&self, snapshots: &[Snapshot]) -> Result<Vec<cetcd_core::backup::Finding>, BackupError> {

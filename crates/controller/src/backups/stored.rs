@@ -171,7 +171,7 @@ impl StoredBackups {
     }
 
     /// Stores a snapshot in `place`, unless an earlier attempt did.
-    async fn store_in(&self, place: &Place, snapshot: &Snapshot, from: &Source) -> Result<Contents, BackupError> {
+    async fn store_in(&self, place: &Place, snapshot: &Snapshot, from: &Source) -> Result<Taken, BackupError> {
         let (id, object) = (&snapshot.instance, object_id(snapshot)?);
         let key = self.key_to_write(id, place).await?;
         self.remember_configured().await?;
@@ -179,7 +179,8 @@ impl StoredBackups {
             // A try whose end was not observed.
             Ok(manifest) => {
                 place.repository.check_readable(id, &object).await?;
-                return Ok(contents(&manifest));
+                let earlier_start = Some(manifest.started_at);
+                return Ok(Taken { contents: contents(&manifest), location: place.name.clone(), earlier_start });
             }
             Err(cetcd_backup::Error::NoSnapshot { .. }) => {}
             Err(error) => return Err(error.into()),
@@ -209,7 +210,7 @@ impl StoredBackups {
             created = place.repository.create(&key, about, stream, &progress) => created?,
             never = pace::follow(reader, &from.target, origin, &held_back) => match never {},
         };
-        Ok(contents(&manifest))
+        Ok(Taken { contents: contents(&manifest), location: place.name.clone(), earlier_start: None })
     }
 }
 
@@ -238,8 +239,7 @@ fn contents(manifest: &Manifest) -> Contents {
 impl Backups for StoredBackups {
     async fn take(&self, snapshot: &Snapshot, from: &Source) -> Result<Taken, BackupError> {
         let place = self.place(snapshot.bucket.as_deref())?;
-        let contents = self.store_in(&place, snapshot, from).await.inspect_err(|_| self.suspect())?;
-        Ok(Taken { contents, location: place.name })
+        self.store_in(&place, snapshot, from).await.inspect_err(|_| self.suspect())
     }
 
     async fn stored(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, BackupError> {

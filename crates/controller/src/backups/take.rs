@@ -146,7 +146,8 @@ async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Taken, &Backup
         }
         let now = world.clock.now();
         match outcome {
-            Ok(Taken { contents, location }) => {
+            Ok(Taken { contents, location, earlier_start }) => {
+                snapshot.started_at = earlier_start.or(snapshot.started_at);
                 snapshot.succeed(contents.clone(), now);
                 snapshot.location = Some(location.clone());
             }

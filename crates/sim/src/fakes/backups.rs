@@ -64,7 +64,8 @@ impl Backups for SimBackups {
             let location = state.configured()?;
             let stored = state.host.stored.get(&key(snapshot)).filter(|stored| stored.at == Some(location));
             if let Some(contents) = stored.and_then(|stored| stored.contents.clone()) {
-                return Ok(Taken { contents, location: location.to_owned() });
+                let earlier_start = stored.and_then(|stored| stored.snapshot.started_at);
+                return Ok(Taken { contents, location: location.to_owned(), earlier_start });
             }
             if state.host.storage.is_full {
                 return Err(BackupError { reason: "the storage is full".to_owned(), cause: Cause::Passing });
@@ -83,7 +84,7 @@ impl Backups for SimBackups {
             };
             let whole = Stored { snapshot: snapshot.clone(), contents: Some(contents.clone()), at: Some(location) };
             state.host.stored.insert(key(snapshot), whole);
-            Ok(Taken { contents, location: location.to_owned() })
+            Ok(Taken { contents, location: location.to_owned(), earlier_start: None })
         };
         let half = |state: &mut State| {
             let half = Stored { snapshot: snapshot.clone(), contents: None, at: None };

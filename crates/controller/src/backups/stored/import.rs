@@ -71,7 +71,7 @@ impl StoredBackups {
         let manifest = place.repository.publish(&key, about, received).await?;
         let name = records::backup_key_key(&snapshot.instance);
         let put_key = records::put_secret(&self.dependencies.sealer, &name, key.as_bytes());
-        Ok((Taken { contents: contents(&manifest), location: place.name }, put_key))
+        Ok((Taken { contents: contents(&manifest), location: place.name, earlier_start: None }, put_key))
     }
 
     /// Removes the plain copy of an upload, unless a restore has taken it.
