@@ -8,7 +8,7 @@ use crate::{Error, Result};
 
 pub(crate) const SEQUENCE: u8 = 0x30;
 pub(crate) const OCTET_STRING: u8 = 0x04;
-const BIT_STRING: u8 = 0x03;
+pub(crate) const BIT_STRING: u8 = 0x03;
 
 /// Positions of names among the signed fields (RFC 5280, 4.1 and 5.1).
 pub(crate) const CERTIFICATE_ISSUER: usize = 3;
@@ -33,8 +33,13 @@ pub(crate) fn value(tag: u8, parts: &[&[u8]]) -> Vec<u8> {
     der
 }
 
+/// Returns a value without its tag and length.
+pub(crate) fn content(value: &[u8]) -> Option<&[u8]> {
+    Some(Any::from_der(value).ok()?.1.data)
+}
+
 /// Splits a sequence into its encoded elements.
-fn elements(sequence: &[u8]) -> Option<Vec<&[u8]>> {
+pub(crate) fn elements(sequence: &[u8]) -> Option<Vec<&[u8]>> {
     let mut rest = Any::from_der(sequence).ok()?.1.data;
     let mut all = Vec::new();
     while !rest.is_empty() {

@@ -24,7 +24,7 @@ pub use constraints::first_forbidden_name;
 pub use error::{Error, Result};
 pub use inspect::{Info, common_name, first_to_expire, inspect, validity};
 pub use names::check_dns_name;
-pub use user_ca::{CaFile, CaRefusal, CheckedCa, MAX_CA_BYTES};
+pub use user_ca::{CaChain, CaFile, CaRefusal, CheckedCa, Lockout, MAX_CA_BYTES, Renewal, key_for_tls};
 
 use jiff::SignedDuration;
 

@@ -3,6 +3,7 @@
 mod chain;
 mod key;
 mod refusal;
+mod renewal;
 
 use std::fmt;
 
@@ -12,7 +13,11 @@ use sha2::{Digest, Sha256};
 use x509_parser::{certificate::X509Certificate, oid_registry::OID_SIG_ED25519};
 use zeroize::Zeroizing;
 
-pub use self::refusal::{CaFile, CaRefusal};
+pub use self::{
+    key::key_for_tls,
+    refusal::{CaFile, CaRefusal},
+    renewal::{CaChain, Lockout, Renewal},
+};
 use crate::der::certificate_pem;
 
 /// The size limit of each file of a CA, in bytes.
@@ -21,23 +26,26 @@ pub const MAX_CA_BYTES: usize = 64 << 10;
 /// The most certificates from the signing CA to the root. Members send them in every handshake.
 const MAX_CHAIN: usize = 6;
 
+/// The most certificates on all paths together.
+const MAX_CERTIFICATES: usize = 2 * MAX_CHAIN;
+
 /// A user's CA that passed all checks. All PEM texts are in canonical form.
 pub struct CheckedCa {
     /// The certificate of the signing CA.
     pub cert: String,
     /// Its private key, PKCS#8.
     pub key: Zeroizing<String>,
-    /// The CAs above it, up to the root if that was supplied.
+    /// One certificate of each CA above it, up to the roots if they were supplied.
     pub issuers: String,
-    /// The certificates that a server sends after its own: the signing CA and its issuers, without a self-signed root.
+    /// The certificates that a server sends after its own: those of every path, without self-signed roots.
     pub served_chain: String,
     /// A hash of the CA's name and public key. A renewed certificate for the same key keeps it.
     pub identity: String,
     /// The SHA-256 of all certificates in DER, from the signing CA upwards, in hexadecimal.
     pub chain_fingerprint: String,
-    /// When the last certificate of the chain became valid.
+    /// When the last certificate of the main path became valid.
     pub not_before: Timestamp,
-    /// When the first certificate of the chain expires.
+    /// When the first certificate of the main path expires.
     pub not_after: Timestamp,
     /// Whether the key is an Ed25519 key, which old etcd builds cannot verify.
     pub is_ed25519: bool,
@@ -56,20 +64,26 @@ impl CheckedCa {
         let own = certificates(certificate, CaFile::Certificate)?;
         let roots = if cetcd_text::trim(root).is_empty() { Vec::new() } else { certificates(root, CaFile::Root)? };
         let (own, roots) = (parse(&own, CaFile::Certificate)?, parse(&roots, CaFile::Root)?);
-        let key = key::read(&normalized(key, CaFile::Key)?).map_err(|refusal| match refusal {
+        let key = key::read(&normalized(key, CaFile::Key)?, &own).map_err(|refusal| match refusal {
             // ring does not say why it rejects a key. The certificate shows whether the key is too short.
-            CaRefusal::UnsupportedKey => own.iter().find_map(|ca| chain::check_key(ca).err()).unwrap_or(refusal),
+            CaRefusal::UnsupportedKey { .. } => own.iter().find_map(|ca| chain::check_key(ca).err()).unwrap_or(refusal),
             _ => refusal,
         })?;
-        let chain = chain::build(&own, &roots, key.public_key_raw(), now)?;
-        let (signing, issuers) = (chain[0], &chain[1..]);
+        let chain::Paths { main: chain, others } = chain::build(&own, &roots, key.public_key_raw(), now)?;
+        let (signing, mut distinct) = (chain[0], chain.clone());
+        // OpenSSL tries only one certificate for each CA, so the CA file for clients must offer no other.
+        for &ca in &others {
+            if !chain::includes(&distinct, ca) {
+                distinct.push(ca);
+            }
+        }
         let pem = |ca: &&X509Certificate<'_>| certificate_pem(ca.as_raw());
-        let all: Vec<&[u8]> = chain.iter().map(|ca| ca.as_raw()).collect();
+        let all: Vec<&[u8]> = chain.iter().chain(&others).map(|ca| ca.as_raw()).collect();
         Ok(Self {
             cert: pem(&signing),
             key: Zeroizing::new(key.serialize_pem()),
-            issuers: issuers.iter().map(pem).collect(),
-            served_chain: chain.iter().filter(|ca| !chain::is_root(ca)).map(pem).collect(),
+            issuers: distinct[1..].iter().map(pem).collect(),
+            served_chain: chain.iter().chain(&others).filter(|ca| !chain::is_root(ca)).map(pem).collect(),
             identity: hex::encode(Sha256::digest([signing.subject().as_raw(), key.public_key_raw()].concat())),
             chain_fingerprint: hex::encode(Sha256::digest(all.concat())),
             not_before: chain.iter().map(|ca| chain::validity(ca).0).max().unwrap_or(now),

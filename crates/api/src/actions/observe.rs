@@ -61,7 +61,8 @@ action! {
             /// Ends the overlap period of the last rotation now, instead of starting a new rotation.
             "EndOverlap" end_overlap: Option<bool> => example("false");
             /// Rotates to your own CA. Supplying the same CA again changes nothing. A renewed certificate with the same
-            /// subject and key replaces the old one without an overlap, and issued certificates stay valid.
+            /// subject and key replaces the old one without an overlap, and issued certificates stay valid. If that
+            /// could lock out clients, it is refused unless `OverlapSeconds` is 0.
             "ClientCa" client_ca: Option<EtcdCaInput>;
             /// Rotates from your own CA to one that cetcd generates. Changes nothing if the instance does not use your CA.
             /// An instance with your CA can be rotated only with this parameter or with `ClientCa`.

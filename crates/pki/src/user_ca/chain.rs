@@ -7,9 +7,10 @@ use x509_parser::{
     extensions::ParsedExtension,
     oid_registry::{OID_PKCS1_MD5WITHRSAENC, OID_PKCS1_SHA1WITHRSA, OID_SHA1_WITH_RSA},
     public_key::PublicKey,
+    x509::X509Version,
 };
 
-use super::{CaRefusal, MAX_CHAIN};
+use super::{CaRefusal, MAX_CERTIFICATES, MAX_CHAIN};
 use crate::{
     constraints,
     inspect::{key_id, timestamp},
@@ -17,25 +18,62 @@ use crate::{
 
 const ECDSA_WITH_SHA1: &str = "1.2.840.10045.4.1";
 
-/// Returns the certificate in `own` that has `public_key`, followed by its issuers. `roots` may be a bundle with unrelated CAs.
+/// The paths from a signing CA to its roots.
+pub(super) struct Paths<'a, 'der> {
+    /// The signing CA, followed by its issuers.
+    pub main: Vec<&'a X509Certificate<'der>>,
+    /// The certificates that only other paths use, such as cross-signed ones.
+    pub others: Vec<&'a X509Certificate<'der>>,
+}
+
+/// Returns the paths from the CA in `own` that has `public_key`. `roots` may be a bundle with unrelated CAs.
 pub(super) fn build<'a, 'der>(
     own: &'a [X509Certificate<'der>],
     roots: &'a [X509Certificate<'der>],
     public_key: &[u8],
     now: Timestamp,
-) -> Result<Vec<&'a X509Certificate<'der>>, CaRefusal> {
-    // A file may have both the old and the renewed certificate of a CA.
-    let preference = |ca: &&X509Certificate<'_>| {
-        let (from, until) = validity(ca);
-        (from <= now && now < until, is_root(ca), until)
+) -> Result<Paths<'a, 'der>, CaRefusal> {
+    let all = best_first(own.iter().chain(roots).collect(), now);
+    let from = |signing: &'a X509Certificate<'der>| {
+        let main = path(signing, &all, now)?;
+        let others = other_paths(&main, &all, now)?;
+        let is_stray = |ca: &X509Certificate<'_>| is_valid(ca, now) && !includes(&main, ca) && !includes(&others, ca);
+        if let Some(stray) = own.iter().find(|ca| is_stray(ca)) {
+            return Err(CaRefusal::NotInChain { subject: subject(stray), signing: subject(signing) });
+        }
+        if !roots.is_empty() && !roots.iter().any(|root| includes(&main, root)) {
+            let last = main[main.len() - 1];
+            return Err(CaRefusal::RootNotReached { subject: subject(last), issuer: shown(last.issuer()) });
+        }
+        Ok(Paths { main, others })
     };
-    let signing = own.iter().filter(|ca| key_of(ca) == public_key).max_by_key(preference);
-    let mut last = signing.ok_or(CaRefusal::KeyMismatch)?;
-    let mut chain = vec![last];
+    let signing = best_first(own.iter().filter(|ca| key_of(ca) == public_key).collect(), now);
+    let mut attempts = signing.into_iter().take(MAX_CHAIN).map(from);
+    match attempts.next().ok_or(CaRefusal::KeyMismatch)? {
+        // Another certificate of the signing CA may lead to a usable root.
+        Err(refusal @ (CaRefusal::RootNotReached { .. } | CaRefusal::Expired { .. })) => {
+            attempts.find_map(Result::ok).ok_or(refusal)
+        }
+        result => result,
+    }
+}
+
+/// A file may have both the old and the renewed certificate of a CA.
+fn best_first<'a, 'der>(mut all: Vec<&'a X509Certificate<'der>>, now: Timestamp) -> Vec<&'a X509Certificate<'der>> {
+    all.sort_by_cached_key(|ca| (is_valid(ca, now), is_root(ca), validity(ca).1));
+    all.reverse();
+    all
+}
+
+fn path<'a, 'der>(
+    signing: &'a X509Certificate<'der>,
+    all: &[&'a X509Certificate<'der>],
+    now: Timestamp,
+) -> Result<Vec<&'a X509Certificate<'der>>, CaRefusal> {
+    let (mut chain, mut last) = (vec![signing], signing);
     check(last, 0, now)?;
     while !is_root(last) {
-        let issuers = own.iter().chain(roots).filter(|ca| !includes(&chain, ca) && has_signed(ca, last));
-        let Some(issuer) = issuers.max_by_key(preference) else { break };
+        let Some(issuer) = all.iter().copied().find(|ca| !includes(&chain, ca) && has_signed(ca, last)) else { break };
         if chain.len() == MAX_CHAIN {
             return Err(CaRefusal::ChainTooLong { limit: MAX_CHAIN });
         }
@@ -43,21 +81,68 @@ pub(super) fn build<'a, 'der>(
         chain.push(issuer);
         last = issuer;
     }
-    if let Some(stray) = own.iter().find(|ca| !includes(&chain, ca)) {
-        return Err(CaRefusal::NotInChain { subject: subject(stray), signing: subject(chain[0]) });
-    }
-    if !roots.is_empty() && !roots.iter().any(|root| includes(&chain, root)) {
-        return Err(CaRefusal::RootNotReached { subject: subject(last), issuer: shown(last.issuer()) });
-    }
     Ok(chain)
+}
+
+/// Returns the usable certificates that other issuers gave to the CAs of `main`, and those issuers in turn.
+fn other_paths<'a, 'der>(
+    main: &[&'a X509Certificate<'der>],
+    all: &[&'a X509Certificate<'der>],
+    now: Timestamp,
+) -> Result<Vec<&'a X509Certificate<'der>>, CaRefusal> {
+    let mut found: Vec<_> = main.iter().enumerate().map(|(below, ca)| (Link::new(ca, all), below)).collect();
+    let mut next = 0;
+    while let Some(&(link, below)) = found.get(next) {
+        for &ca in all {
+            let is_same = is_same_ca(link.ca, ca);
+            let below = below + usize::from(!is_same);
+            let is_known = || found.iter().any(|(known, _)| is_same_ca(known.ca, ca) && known.shares_issuer(ca));
+            if (is_same || has_signed(ca, link.ca)) && check(ca, below, now).is_ok() && !is_known() {
+                if found.len() == MAX_CERTIFICATES {
+                    return Err(CaRefusal::ChainTooLong { limit: MAX_CERTIFICATES });
+                }
+                found.push((Link::new(ca, all), below));
+            }
+        }
+        next += 1;
+    }
+    Ok(found[main.len()..].iter().map(|(link, _)| link.ca).collect())
+}
+
+/// A certificate, and that of its issuer if it was supplied.
+#[derive(Clone, Copy)]
+pub(super) struct Link<'a, 'der> {
+    pub ca: &'a X509Certificate<'der>,
+    pub issuer: Option<&'a X509Certificate<'der>>,
+}
+
+impl<'a, 'der> Link<'a, 'der> {
+    pub fn new(ca: &'a X509Certificate<'der>, all: &[&'a X509Certificate<'der>]) -> Self {
+        Self { ca, issuer: all.iter().copied().find(|issuer| has_signed(issuer, ca)) }
+    }
+
+    /// Whether the same CA signed `other`. Two roots may have one name.
+    pub fn shares_issuer(self, other: &X509Certificate<'_>) -> bool {
+        if let Some(issuer) = self.issuer {
+            return has_signed(issuer, other);
+        }
+        self.ca.issuer().as_raw() == other.issuer().as_raw()
+            && issuer_key_id(self.ca).zip(issuer_key_id(other)).is_none_or(|(one, two)| one == two)
+    }
 }
 
 /// Checks a CA that has `below` other CAs between itself and the certificates that cetcd issues.
 fn check(ca: &X509Certificate<'_>, below: usize, now: Timestamp) -> Result<(), CaRefusal> {
     let subject = subject(ca);
-    let Some(basic) = ca.basic_constraints().ok().flatten().filter(|basic| basic.value.ca) else {
+    let basic = ca.basic_constraints().ok().flatten().filter(|basic| basic.value.ca);
+    // Version 1 has no extensions. Clients accept such a certificate as a root.
+    let is_old_root = ca.version() == X509Version::V1 && is_root(ca);
+    if is_old_root && below == 0 {
+        return Err(CaRefusal::Version1Ca { subject });
+    }
+    if basic.is_none() && !is_old_root {
         return Err(CaRefusal::NotACa { subject });
-    };
+    }
     if !ca.key_usage().is_ok_and(|usage| usage.is_none_or(|usage| usage.value.key_cert_sign())) {
         return Err(CaRefusal::NoCertSign { subject });
     }
@@ -79,7 +164,7 @@ fn check(ca: &X509Certificate<'_>, below: usize, now: Timestamp) -> Result<(), C
     if is_weak && !is_root(ca) {
         return Err(CaRefusal::WeakSignature { subject });
     }
-    if basic.value.path_len_constraint.is_some_and(|most| usize::try_from(most).is_ok_and(|most| most < below)) {
+    if usize::try_from(path_limit(ca)).is_ok_and(|most| most < below) {
         return Err(CaRefusal::PathTooLong { subject });
     }
     if let Ok(Some(usage)) = ca.extended_key_usage() {
@@ -113,7 +198,7 @@ pub(super) fn is_root(ca: &X509Certificate<'_>) -> bool {
     has_signed(ca, ca)
 }
 
-fn has_signed(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
+pub(super) fn has_signed(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -> bool {
     if issuer.subject().as_raw() != certificate.issuer().as_raw() {
         return false;
     }
@@ -121,23 +206,40 @@ fn has_signed(issuer: &X509Certificate<'_>, certificate: &X509Certificate<'_>) -
         Ok(()) => true,
         // ring cannot verify some real roots, such as P-521 ones. The key identifiers decide then.
         Err(X509Error::SignatureUnsupportedAlgorithm) => {
-            let named = certificate.iter_extensions().find_map(|one| match one.parsed_extension() {
-                ParsedExtension::AuthorityKeyIdentifier(id) => id.key_identifier.as_ref().map(|id| id.0),
-                _ => None,
-            });
-            named.zip(key_id(issuer)).is_none_or(|(named, own)| named == own)
+            issuer_key_id(certificate).zip(key_id(issuer)).is_none_or(|(named, own)| named == own)
         }
         // ring also rejects the signatures of weak keys, which `check` then reports as such.
         Err(_) => check_key(issuer).is_err(),
     }
 }
 
-/// Whether the chain has a certificate with this name and key.
-fn includes(chain: &[&X509Certificate<'_>], ca: &X509Certificate<'_>) -> bool {
-    chain.iter().any(|one| one.subject().as_raw() == ca.subject().as_raw() && key_of(one) == key_of(ca))
+fn issuer_key_id<'a>(certificate: &'a X509Certificate<'_>) -> Option<&'a [u8]> {
+    certificate.iter_extensions().find_map(|one| match one.parsed_extension() {
+        ParsedExtension::AuthorityKeyIdentifier(id) => id.key_identifier.as_ref().map(|id| id.0),
+        _ => None,
+    })
 }
 
-fn key_of<'a>(ca: &'a X509Certificate<'_>) -> &'a [u8] {
+/// How many CAs there may be below this one.
+pub(super) fn path_limit(ca: &X509Certificate<'_>) -> u32 {
+    ca.basic_constraints().ok().flatten().and_then(|basic| basic.value.path_len_constraint).unwrap_or(u32::MAX)
+}
+
+/// Whether the chain has a certificate with this name and key.
+pub(super) fn includes(chain: &[&X509Certificate<'_>], ca: &X509Certificate<'_>) -> bool {
+    chain.iter().any(|one| is_same_ca(one, ca))
+}
+
+pub(super) fn is_same_ca(one: &X509Certificate<'_>, other: &X509Certificate<'_>) -> bool {
+    one.subject().as_raw() == other.subject().as_raw() && key_of(one) == key_of(other)
+}
+
+pub(super) fn is_valid(ca: &X509Certificate<'_>, now: Timestamp) -> bool {
+    let (from, until) = validity(ca);
+    from <= now && now < until
+}
+
+pub(super) fn key_of<'a>(ca: &'a X509Certificate<'_>) -> &'a [u8] {
     &ca.public_key().subject_public_key.data
 }
 
@@ -150,6 +252,6 @@ fn subject(ca: &X509Certificate<'_>) -> String {
 }
 
 /// A name for a message.
-fn shown(name: &impl ToString) -> String {
+pub(super) fn shown(name: &impl ToString) -> String {
     name.to_string().chars().filter(|c| !c.is_control()).take(200).collect()
 }

@@ -1,11 +1,15 @@
-//! Reads a CA's private key in PKCS#1, SEC1 or PKCS#8.
+//! Reads a private key in PKCS#1, SEC1 or PKCS#8. As in etcd, its content decides, and not its PEM label.
 
 use rcgen::KeyPair;
 use rustls::pki_types::{PrivateKeyDer, PrivatePkcs8KeyDer, pem::PemObject};
+use x509_parser::{certificate::X509Certificate, x509::X509Version};
 use zeroize::Zeroizing;
 
-use super::{CaFile, CaRefusal};
-use crate::der::{self, OCTET_STRING, SEQUENCE};
+use super::{CaFile, CaRefusal, certificates, chain, normalized, parse};
+use crate::{
+    der::{self, BIT_STRING, OCTET_STRING, SEQUENCE},
+    tls::Presents,
+};
 
 /// The contents of PKCS#8 algorithm identifiers.
 const RSA: &[u8] = b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x01\x05\x00";
@@ -13,22 +17,108 @@ const P256: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x08\x2a\x86\x48\x
 const P384: &[u8] = b"\x06\x07\x2a\x86\x48\xce\x3d\x02\x01\x06\x05\x2b\x81\x04\x00\x22";
 
 const VERSION_0: &[u8] = b"\x02\x01\x00";
+const VERSION_1: &[u8] = b"\x02\x01\x01";
+/// The tag of the public key in SEC1.
+const PUBLIC_KEY: u8 = 0xa1;
 
-pub(super) fn read(pem: &str) -> Result<KeyPair, CaRefusal> {
+/// Encoded object identifiers of key types that ring cannot sign with.
+const UNSUPPORTED: [(&[u8], &str); 5] = [
+    (b"\x06\x05\x2b\x81\x04\x00\x23", "ECDSA P-521"),
+    (b"\x06\x05\x2b\x81\x04\x00\x21", "ECDSA P-224"),
+    (b"\x06\x05\x2b\x81\x04\x00\x0a", "ECDSA secp256k1"),
+    (b"\x06\x03\x2b\x65\x71", "Ed448"),
+    (b"\x06\x09\x2a\x86\x48\x86\xf7\x0d\x01\x01\x0a", "RSA-PSS"),
+];
+
+/// Returns the key of a client certificate in a form that rustls reads, or names the form that cannot be used. After any
+/// other fault, such as the key of another certificate, it returns the key unchanged for [`Presents`] to report.
+pub fn key_for_tls(certificate: &str, key: &str) -> Result<String, CaRefusal> {
+    let presents = Presents { authorities: &[], certificate: certificate.as_bytes(), key: key.as_bytes() };
+    if presents.client().is_ok() {
+        return Ok(key.to_owned());
+    }
+    let decoded = certificates(certificate, CaFile::Certificate).unwrap_or_default();
+    let own = parse(&decoded, CaFile::Certificate).unwrap_or_default();
+    if let Some(leaf) = own.first().filter(|leaf| leaf.version() == X509Version::V1) {
+        return Err(CaRefusal::Version1Leaf { subject: chain::shown(leaf.subject()) });
+    }
+    match normalized(key, CaFile::Key).and_then(|pem| read(&pem, &own)) {
+        Ok(pair) => Ok(pair.serialize_pem()),
+        Err(refusal @ (CaRefusal::EncryptedKey | CaRefusal::UnsupportedKey { .. })) => Err(refusal),
+        Err(_) => Ok(key.to_owned()),
+    }
+}
+
+/// `own` has the certificates that the key may belong to.
+pub(super) fn read(pem: &str, own: &[X509Certificate<'_>]) -> Result<KeyPair, CaRefusal> {
     if pem.contains("-----BEGIN ENCRYPTED PRIVATE KEY-----") || pem.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(CaRefusal::EncryptedKey);
     }
-    let keys: Result<Vec<_>, _> = PrivateKeyDer::pem_slice_iter(pem.as_bytes()).collect();
+    let keys: Result<Vec<_>, _> = PrivateKeyDer::pem_slice_iter(relabelled(pem).as_bytes()).collect();
     let mut keys = keys.map_err(|_| CaRefusal::Unreadable(CaFile::Key))?;
     keys.dedup();
-    let pair = match keys.as_slice() {
+    let key = match keys.as_slice() {
         [] => return Err(CaRefusal::Missing(CaFile::Key)),
-        [PrivateKeyDer::Pkcs1(key)] => wrapped(RSA, key.secret_pkcs1_der()),
-        [PrivateKeyDer::Sec1(key)] => [P256, P384].into_iter().find_map(|curve| wrapped(curve, key.secret_sec1_der())),
-        [key] => KeyPair::try_from(key).ok(),
+        [key] => key.secret_der(),
         _ => return Err(CaRefusal::SeveralKeys),
     };
-    pair.ok_or(CaRefusal::UnsupportedKey)
+    let bare = unwrapped(key).unwrap_or(key);
+    KeyPair::try_from(&PrivatePkcs8KeyDer::from(key))
+        .ok()
+        .or_else(|| [RSA, P256, P384].into_iter().find_map(|algorithm| wrapped(algorithm, key)))
+        .or_else(|| own.iter().find_map(|certificate| completed(bare, certificate)))
+        .ok_or_else(|| refusal(key, bare))
+}
+
+/// Gives all private keys one label, because rustls skips those with a label that it does not know.
+fn relabelled(pem: &str) -> Zeroizing<String> {
+    let lines = pem.lines().map(|line| match line.split_once(' ') {
+        Some(("-----BEGIN", label)) if label.ends_with("PRIVATE KEY-----") => "-----BEGIN PRIVATE KEY-----",
+        Some(("-----END", label)) if label.ends_with("PRIVATE KEY-----") => "-----END PRIVATE KEY-----",
+        _ => line,
+    });
+    Zeroizing::new(lines.flat_map(|line| [line, "\n"]).collect())
+}
+
+/// The key inside PKCS#8.
+fn unwrapped(key: &[u8]) -> Option<&[u8]> {
+    der::elements(key)?.get(2).copied().filter(|inner| inner.starts_with(&[OCTET_STRING])).and_then(der::content)
+}
+
+/// Adds the certificate's public key to an EC key that omits or compresses it, as Java's do. ring checks that they match.
+fn completed(sec1: &[u8], certificate: &X509Certificate<'_>) -> Option<KeyPair> {
+    let public = chain::key_of(certificate);
+    let secret = der::elements(sec1)?.get(1).copied().and_then(der::content)?;
+    // Some encoders drop or add leading zeros.
+    let secret = &secret[secret.iter().position(|byte| *byte != 0)?..];
+    let padding = vec![0; (public.len() / 2).checked_sub(secret.len())?];
+    let secret = Zeroizing::new(der::value(OCTET_STRING, &[&padding, secret]));
+    let public = der::value(PUBLIC_KEY, &[&der::value(BIT_STRING, &[&[0], public])]);
+    let key = Zeroizing::new(der::value(SEQUENCE, &[VERSION_1, &secret, &public]));
+    // Go reads no certificate that spells out its curve, and ring rejects that algorithm too.
+    let algorithm = der::elements(certificate.public_key().raw)?.first().copied().and_then(der::content)?;
+    wrapped(algorithm, &key)
+}
+
+/// Names the type of a key that ring rejected.
+fn refusal(key: &[u8], bare: &[u8]) -> CaRefusal {
+    let has = |oid: &[u8]| key.windows(oid.len()).any(|window| window == oid);
+    if let Some((_, form)) = UNSUPPORTED.into_iter().find(|(oid, _)| has(oid)) {
+        return CaRefusal::UnsupportedKey { form: form.to_owned() };
+    }
+    let fields: Vec<&[u8]> = der::elements(bare).unwrap_or_default().into_iter().filter_map(der::content).collect();
+    let form = match fields.as_slice() {
+        [_, modulus, exponent, rest @ ..] if rest.len() >= 6 => {
+            let bits = modulus.iter().skip_while(|byte| **byte == 0).count() * 8;
+            let exponent = exponent.iter().fold(0_u64, |all, byte| (all << 8) | u64::from(*byte));
+            format!("RSA-{bits}, e={exponent}{}", if rest.len() > 6 { ", multi-prime" } else { "" })
+        }
+        // The curve follows the 9 bytes that name an EC key.
+        [[1], ..] if has(&P256[9..]) || has(&P384[9..]) => return CaRefusal::KeyMismatch,
+        [[1], ..] => "ECDSA with an explicit or unknown curve".to_owned(),
+        _ => return CaRefusal::Unreadable(CaFile::Key),
+    };
+    CaRefusal::UnsupportedKey { form }
 }
 
 /// Wraps a key in PKCS#8, the only format that rcgen reads with ring.

@@ -26,7 +26,7 @@ impl CaFile {
     }
 }
 
-/// Why a user's CA cannot be used. `subject` names the certificate at fault.
+/// Why a user's CA, or a client certificate with its key, cannot be used. `subject` names the certificate at fault.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{}", self.texts().0)]
 #[expect(missing_docs, reason = "`texts` explains each variant")]
@@ -36,7 +36,9 @@ pub enum CaRefusal {
     Unreadable(CaFile),
     EncryptedKey,
     SeveralKeys,
-    UnsupportedKey,
+    UnsupportedKey { form: String },
+    Version1Ca { subject: String },
+    Version1Leaf { subject: String },
     KeyMismatch,
     EmptySubject,
     NotACa { subject: String },
@@ -76,8 +78,8 @@ impl CaRefusal {
                 file = CaFile::Key.name()
             ),
             Self::Missing(file) => texts!(
-                "{file} has no PEM certificate. Check that the files are not swapped or base64-encoded.",
-                "{file} 中没有 PEM 格式的证书。请检查文件是否放错，或仍是 base64 编码。",
+                "{file} has no PEM certificate. Check that the files are not swapped or base64-encoded. Convert a TRUSTED CERTIFICATE or X509 CERTIFICATE with `openssl x509 -in FILE`, and PKCS #7 with `openssl pkcs7 -print_certs -in FILE`.",
+                "{file} 中没有 PEM 格式的证书。请检查文件是否放错，或仍是 base64 编码。TRUSTED CERTIFICATE 或 X509 CERTIFICATE 可用 `openssl x509 -in FILE` 转换，PKCS #7 可用 `openssl pkcs7 -print_certs -in FILE` 转换。",
                 file = file.name()
             ),
             Self::Unreadable(file) => texts!(
@@ -94,9 +96,20 @@ impl CaRefusal {
                 "{file} 中有多个私钥。请只保留签发 CA 的私钥。",
                 file = CaFile::Key.name()
             ),
-            Self::UnsupportedKey => texts!(
-                "The private key is damaged or of an unsupported type. Use RSA with 2048, 3072 or 4096 bits, ECDSA P-256 or P-384, or Ed25519.",
-                "私钥已损坏或类型不受支持。请使用 2048、3072 或 4096 位的 RSA、ECDSA P-256 或 P-384，或 Ed25519。"
+            Self::UnsupportedKey { form } => texts!(
+                "The private key ({form}) is of an unsupported type or damaged. Use RSA with 2048, 3072 or 4096 bits and e=65537, ECDSA P-256 or P-384, or Ed25519. A key cannot be converted to another type: create one with `{command}`, and have your CA issue a certificate for it.",
+                "私钥（{form}）的类型不受支持或已损坏。请使用 2048、3072 或 4096 位且 e=65537 的 RSA、ECDSA P-256 或 P-384，或 Ed25519。密钥无法转换类型：请用 `{command}` 生成新密钥，再由你的 CA 为其签发证书。",
+                command = "openssl genpkey -algorithm EC -pkeyopt ec_paramgen_curve:P-256 -out new.key"
+            ),
+            Self::Version1Ca { subject } => texts!(
+                "The certificate `{subject}` is X.509 version 1, which lacks CA:TRUE. Convert it with `{command}`. Certificates that it issued stay valid.",
+                "证书 `{subject}` 是 X.509 第 1 版，缺少 CA:TRUE。请用 `{command}` 转换，其已签发的证书继续有效。",
+                command = "openssl x509 -in CERT -signkey KEY -days 3650 -extfile <(echo basicConstraints=critical,CA:TRUE) -out new.crt"
+            ),
+            Self::Version1Leaf { subject } => texts!(
+                "The certificate `{subject}` is X.509 version 1, and cetcd needs version 3. Reissue it for the same key with `{command}`.",
+                "证书 `{subject}` 是 X.509 第 1 版，而 cetcd 需要第 3 版。请用 `{command}` 为同一密钥重新签发。",
+                command = "openssl x509 -x509toreq -in CERT -signkey KEY | openssl x509 -req -CA ca.crt -CAkey ca.key -CAcreateserial -days 365 -extfile <(echo basicConstraints=CA:FALSE) -out new.crt"
             ),
             Self::KeyMismatch => texts!(
                 "The private key does not belong to any certificate in {file}. Supply the key of the signing CA.",

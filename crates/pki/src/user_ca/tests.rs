@@ -7,7 +7,7 @@ use jiff::SignedDuration;
 use x509_parser::extensions::ParsedExtension;
 
 use super::*;
-use crate::{Authority, CA_LIFE, Error, LEAF_LIFE, LeafRequest, first_forbidden_name, inspect::with_certificate};
+use crate::{Authority, CA_LIFE, Error, LEAF_LIFE, LeafRequest, der, first_forbidden_name, inspect::with_certificate};
 
 const EC: &str = "ecparam -name prime256v1 -genkey";
 const CA: &str = "basicConstraints=critical,CA:TRUE\nkeyUsage=critical,digitalSignature,keyCertSign";
@@ -171,7 +171,7 @@ fn long_lived_p521_root_is_accepted_but_cannot_sign() {
     openssl.certify("root", "/CN=root", "root", CA, "-days 2900000 -sha512");
     openssl.ca("team", "root", CA);
     assert_eq!(openssl.read(&["team"]).unwrap().issuers, openssl.text("root.crt"));
-    assert_eq!(openssl.read(&["root"]).unwrap_err(), CaRefusal::UnsupportedKey);
+    assert_eq!(openssl.read(&["root"]).unwrap_err(), CaRefusal::UnsupportedKey { form: "ECDSA P-521".to_owned() });
 }
 
 #[test]
@@ -269,4 +269,116 @@ fn name_constraints_of_the_whole_chain_apply() {
     let request = LeafRequest::new(Timestamp::now()).dns(["localhost"]);
     let refused = Authority::from_pem(&chain, &ca.key).unwrap().issue_server(&request);
     assert!(matches!(refused, Err(Error::NameNotPermitted { name }) if name == "localhost"));
+}
+
+fn renewal(present: &CheckedCa, next: &CheckedCa, now: Timestamp) -> Renewal {
+    let [present, next] =
+        [present, next].map(|ca| CaChain { cert: &ca.cert, issuers: &ca.issuers, served: &ca.served_chain });
+    Renewal::between(present, next, now).unwrap()
+}
+
+#[test]
+fn every_path_is_served_and_the_present_one_stays_first() {
+    let openssl = Openssl::new();
+    // The two roots have the same name.
+    openssl.write("next.key", &openssl.run(EC));
+    let (root, next) = (openssl.text("root.crt"), openssl.certify("next", "/CN=root", "next", CA, "-days 90"));
+    let old = openssl.ca("team", "root", CA);
+    let new = openssl.certify("team", "/CN=team", "next", CA, "-days 90");
+    let cross = openssl.certify("next", "/CN=root", "root", CA, "-days 30");
+    let now = Timestamp::now();
+    let read = |own: &[&str], roots: &[&str]| {
+        CheckedCa::read(&own.concat(), &openssl.text("team.key"), &roots.concat(), now).unwrap()
+    };
+    let (present, moved) = (read(&[&old], &[&root]), read(&[&new], &[&next]));
+    for both in [
+        read(&[&old, &new], &[&root, &next]),
+        read(&[&new, &next, &old, &root], &[]),
+        read(&[&new, &old], &[&root]),
+        read(&[&new, &cross], &[&next, &root]),
+    ] {
+        for (from, trusted) in [(&present, &root), (&moved, &next)] {
+            let renewed = renewal(from, &both, now);
+            assert_eq!(renewed.lockout, None);
+            openssl.verify(&server(&both), &renewed.served_chain, trusted, "sslserver");
+            openssl.verify(
+                &server(&both),
+                &renewed.served_chain,
+                &format!("{}{}", both.cert, both.issuers),
+                "sslserver",
+            );
+        }
+        assert_eq!(renewal(&both, &moved, now).lockout, Some(Lockout::Issuer("CN=root".to_owned())));
+        assert_eq!(renewal(&both, &moved, now + DAY * 31).lockout, None, "the old path has expired");
+    }
+}
+
+#[test]
+fn renewal_with_another_identifier_or_constraints_is_a_lockout() {
+    let openssl = Openssl::new();
+    openssl.ca("team", "root", CA);
+    let present = openssl.read(&["team"]).unwrap();
+    for (extensions, expected) in [
+        (CA.to_owned(), None),
+        (format!("{CA}\nsubjectKeyIdentifier=01:02"), Some(Lockout::KeyId)),
+        (format!("{CA}\nnameConstraints=excluded;DNS:example.com"), Some(Lockout::Constraints)),
+        ("basicConstraints=CA:TRUE,pathlen:0".to_owned(), Some(Lockout::Constraints)),
+    ] {
+        openssl.certify("team", "/CN=team", "root", &extensions, "-days 90");
+        assert_eq!(renewal(&present, &openssl.read(&["team"]).unwrap(), Timestamp::now()).lockout, expected);
+    }
+}
+
+#[test]
+fn keys_that_etcd_reads_are_accepted_or_named() {
+    let openssl = Openssl::new();
+    let cert = openssl.text("root.crt");
+    openssl.run("ec -in root.key -no_public -out bare.key");
+    for key in [
+        openssl.text("bare.key"),
+        openssl.run("pkcs8 -topk8 -nocrypt -in bare.key"),
+        openssl.run("ec -in root.key -conv_form compressed"),
+        openssl.run("pkey -in root.key").replace("PRIVATE", "RSA PRIVATE"),
+        openssl.text("root.key").replace("EC PRIVATE", "ECDSA PRIVATE"),
+    ] {
+        openssl.verify(
+            &server(&CheckedCa::read(&cert, &key, "", Timestamp::now()).unwrap()),
+            &cert,
+            &cert,
+            "sslserver",
+        );
+        let key = key_for_tls(&cert, &key).unwrap();
+        crate::tls::Presents { authorities: &[], certificate: cert.as_bytes(), key: key.as_bytes() }.client().unwrap();
+    }
+    let other = CheckedCa::read(&openssl.ca("other", "other", CA), &openssl.text("bare.key"), "", Timestamp::now());
+    assert_eq!(other.unwrap_err(), CaRefusal::KeyMismatch);
+    for (generate, form) in [("genrsa -3 2048", "RSA-2048, e=3"), ("genrsa -primes 3 2048", "multi-prime")] {
+        let message = key_for_tls(&cert, &openssl.run(generate)).unwrap_err().to_string();
+        assert!(message.contains(form) && message.contains("openssl genpkey"), "{message}");
+    }
+}
+
+#[test]
+fn version_1_certificates_are_roots_or_get_a_working_command() {
+    let openssl = Openssl::new();
+    // Newer releases of openssl write only version 3, so the version and the extensions are cut out here.
+    let key = key::read(&openssl.text("root.key"), &[]).unwrap();
+    let decoded = certificates(&openssl.text("root.crt"), CaFile::Root).unwrap();
+    let parts = der::elements(&decoded[0]).unwrap();
+    let fields = der::value(der::SEQUENCE, &der::elements(parts[0]).unwrap()[1..7]);
+    let unsigned = der::value(der::SEQUENCE, &[&fields, parts[1], parts[2]]);
+    let (root, key) = (certificate_pem(&der::with_names(&unsigned, &[], &key).unwrap()), key.serialize_pem());
+    for (name, text) in [("root.crt", &root), ("ca.crt", &root), ("CERT", &root), ("ca.key", &key), ("KEY", &key)] {
+        openssl.write(name, text);
+    }
+    openssl.ca("team", "root", CA);
+    assert_eq!(openssl.read(&["team"]).unwrap().issuers, root);
+    let follow = |refusal: CaRefusal| {
+        let message = refusal.to_string();
+        let command = ["-c", message.split('`').nth(3).unwrap()];
+        assert!(Command::new("bash").args(command).current_dir(openssl.0.path()).output().unwrap().status.success());
+        openssl.text("new.crt")
+    };
+    CheckedCa::read(&follow(openssl.read(&["root"]).unwrap_err()), &key, "", Timestamp::now()).unwrap();
+    key_for_tls(&follow(key_for_tls(&root, &key).unwrap_err()), &key).unwrap();
 }

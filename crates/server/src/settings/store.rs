@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde::{Deserialize, Serialize};
 
 /// Where the service keeps its own records. Each setting is a flag, too.
@@ -57,13 +57,14 @@ impl Store {
             self.cert.is_some() == self.key.is_some() && (self.cert.is_none() || self.ca.is_some()),
             "`store.cert` and `store.key` must be set together, and need `store.ca`"
         );
-        let read = |path: &Option<PathBuf>| {
-            path.as_deref().map(|path| cetcd_text::read_pem(path).map(String::into_bytes)).transpose()
-        };
+        let read = |path: &Option<PathBuf>| path.as_deref().map(cetcd_text::read_pem).transpose();
+        let identity = read(&self.cert)?
+            .zip(read(&self.key)?)
+            .map(|(cert, key)| cetcd_pki::key_for_tls(&cert, &key).map(|key| (cert.into_bytes(), key.into_bytes())));
         Ok(Some(cetcd_store_etcd::Options {
             endpoints,
-            ca: read(&self.ca)?,
-            identity: read(&self.cert)?.zip(read(&self.key)?),
+            ca: read(&self.ca)?.map(String::into_bytes),
+            identity: identity.transpose().context("cannot use `store.cert` and `store.key`")?,
         }))
     }
 }

@@ -86,8 +86,9 @@ impl Service {
         }
         let write = if let Some(next) = next {
             let issued = self.certificates(&instance.id).await?;
-            next.require_fit(instance, issued.as_ref().map(|issued| &issued.value), &self.cluster_domain)?;
-            user_ca::put(&self.sealer, &instance.id, &next.supplied)
+            let issued = issued.as_ref().map(|issued| &issued.value);
+            next.require_fit(instance, issued, &self.cluster_domain)?;
+            user_ca::put(&self.sealer, &instance.id, &next.replacing(issued, overlap_seconds, context.now)?)
         } else {
             Op::delete(user_ca::key(&instance.id))
         };

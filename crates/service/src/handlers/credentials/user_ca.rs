@@ -7,11 +7,12 @@ use cetcd_api::{
     structures::{EtcdCa, EtcdCaInput},
 };
 use cetcd_core::{Instance, certificates::Validity, member::KeyPair};
-use cetcd_pki::{CaRefusal, CheckedCa, first_forbidden_name, inspect};
+use cetcd_pki::{CaChain, CaRefusal, CheckedCa, Renewal, first_forbidden_name, inspect};
 use cetcd_store::{
     records::InstanceCertificates,
     user_ca::{self, SuppliedCa, UserCa},
 };
+use jiff::Timestamp;
 
 use super::certificates::unusable;
 use crate::{Context, Service, changes::commit::store_error, handlers::lookup::time};
@@ -64,9 +65,43 @@ impl RequestedCa {
             dns.extend(server.dns);
             ips.extend(server.ips);
         }
-        let chain = format!("{}{}", self.supplied.ca.cert, self.supplied.ca.issuers);
+        let ca = &self.supplied.ca;
+        let chain = format!("{}{}{}", ca.cert, ca.issuers, ca.served_chain);
         let forbidden = first_forbidden_name(&chain, &dns, &ips).map_err(|error| unusable(id, &error))?;
         forbidden.map_or(Ok(()), |name| Err(refused(parameter, &CaRefusal::NameExcluded { name })))
+    }
+
+    /// Returns the CA to store in place of the one in `issued`. New certificates for the same CA get no overlap, so they are
+    /// refused if they can lock out clients, unless the caller wants no overlap.
+    pub fn replacing(
+        &self,
+        issued: Option<&InstanceCertificates>,
+        overlap_seconds: u64,
+        now: Timestamp,
+    ) -> Result<SuppliedCa, Error> {
+        let mut supplied = self.supplied.clone();
+        let present = issued.and_then(|all| all.user_ca(&all.authority));
+        let Some(present) = present.filter(|ca| ca.identity == supplied.ca.identity) else { return Ok(supplied) };
+        let [old, new] = [present, &self.supplied.ca].map(|ca| CaChain {
+            cert: &ca.cert,
+            issuers: &ca.issuers,
+            served: &ca.served_chain,
+        });
+        let renewal = Renewal::between(old, new, now).map_err(|refusal| refused(self.parameter, &refusal))?;
+        if let Some(lockout) = renewal.lockout.filter(|_| overlap_seconds > 0 && present.validity.holds(now)) {
+            let (english, chinese) = lockout.texts();
+            return Err(Error::new(
+                Code::OperationDenied,
+                format!(
+                    "{english} You can also supply a CA with a new key, which gets an overlap period. If no client is affected, set `OverlapSeconds` to 0 (--overlap 0)."
+                ),
+                format!(
+                    "{chinese}也可以提供使用新密钥的 CA，这样会有重叠期。如果没有客户端受影响，请将 `OverlapSeconds` 设为 0（--overlap 0）。"
+                ),
+            ));
+        }
+        supplied.ca.served_chain = renewal.served_chain;
+        Ok(supplied)
     }
 }
 
@@ -138,6 +173,12 @@ pub(super) fn describe(all: &InstanceCertificates) -> cetcd_pki::Result<EtcdCa> 
         fingerprint: info.fingerprint,
         expires_at: time(user.map_or(info.not_after, |user| user.validity.until)),
     })
+}
+
+/// Reads a certificate and key with which cetcd will connect to somebody else's cluster.
+pub(crate) fn client_pair(parameter: &str, cert: String, key: &str) -> Result<KeyPair, Error> {
+    let key = cetcd_pki::key_for_tls(&cert, key).map_err(|refusal| refused(parameter, &refusal))?;
+    Ok(KeyPair { cert, key })
 }
 
 fn refused(parameter: &str, refusal: &CaRefusal) -> Error {

@@ -20,7 +20,10 @@ use cetcd_store::external::ExternalSecrets;
 use futures::future::join_all;
 use jiff::Timestamp;
 
-use crate::{Context, Service, handlers::lookup::time};
+use crate::{
+    Context, Service,
+    handlers::{credentials::user_ca::client_pair, lookup::time},
+};
 
 /// The limit for the whole check. It is below the timeouts of the API's clients.
 const CHECK_WITHIN: Duration = Duration::from_secs(15);
@@ -86,7 +89,8 @@ fn pair(names: [&str; 2], values: [Option<String>; 2]) -> Result<Option<(String,
 
 fn secrets(given: Given, is_tls: bool) -> Result<ExternalSecrets, Error> {
     let ca = given.ca_cert.filter(|ca| !ca.is_empty());
-    let client = pair(["Cert", "Key"], [given.cert, given.key])?.map(|(cert, key)| KeyPair { cert, key });
+    let client = pair(["Cert", "Key"], [given.cert, given.key])?;
+    let client = client.map(|(cert, key)| client_pair("Cert", cert, &key)).transpose()?;
     let login = pair(["User", "Password"], [given.user, given.password])?;
     if is_tls && ca.is_none() {
         return Err(invalid(

@@ -9,7 +9,7 @@ use cetcd_store::migration::{PeerCredentials, PeerIdentity};
 use jiff::{SignedDuration, Timestamp};
 
 use super::invalid;
-use crate::handlers::lookup::time;
+use crate::handlers::{credentials::user_ca::client_pair, lookup::time};
 
 /// A certificate that expires sooner is refused, because it cannot be replaced during a migration.
 const SHORTEST_LIFE: SignedDuration = SignedDuration::from_hours(24);
@@ -41,7 +41,7 @@ impl Peers {
             invalid("`PeerCredentials.Ca` contains no PEM certificate.", "`PeerCredentials.Ca` 中没有 PEM 格式的证书。")
         })?;
         let (identity, until) = match given.certificate.as_deref().filter(|pem| !pem.is_empty()) {
-            Some(pem) => supplied(&ca, KeyPair { cert: certificates(pem), key: given.key.clone() }, address)?,
+            Some(pem) => supplied(&ca, client_pair("PeerCredentials", certificates(pem), &given.key)?, address)?,
             None => authority(&ca, &given.key, now)?,
         };
         if until.duration_since(now) < SHORTEST_LIFE {
