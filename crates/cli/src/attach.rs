@@ -52,7 +52,7 @@ pub struct Attach {
     /// Replace all credentials of an attached cluster, and its endpoints if any are given
     #[arg(long)]
     update: bool,
-    /// Accept a different cluster ID, such as after the cluster was rebuilt
+    /// Accept a different cluster ID or a lower revision, such as after the cluster was rebuilt or restored
     #[arg(long, requires = "update")]
     accept_new_cluster: bool,
 }

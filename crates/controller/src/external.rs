@@ -6,6 +6,7 @@
 pub(crate) mod backups;
 mod job;
 mod record;
+pub(crate) mod revision;
 mod survey;
 mod world;
 
@@ -15,8 +16,9 @@ use cetcd_cluster::external::ExternalCluster;
 use cetcd_core::{
     Instance, InstanceId, Status,
     action::Action,
+    backup::Snapshot,
     certificates::Issued,
-    external::{Attachment, health},
+    external::{Attachment, health, history::History},
     observed::Observed,
     operation::Operation,
     plan::{Decision, Inputs, Step, decide},
@@ -41,6 +43,9 @@ pub(crate) struct ExternalReconciler {
     reading: Reading,
     overlay: StatusOverlay,
     surveyor: Surveyor,
+    view: Arc<View>,
+    /// The result of the last observation, which may be ahead of the stored history.
+    history: History,
     events: UnrecordedEvents,
     failure: Failure,
     hold: SnapshotHold,
@@ -62,7 +67,9 @@ impl ExternalReconciler {
             world: ExternalWorld::new(world),
             metrics,
             id,
-            overlay: StatusOverlay::in_view(view),
+            overlay: StatusOverlay::in_view(Arc::clone(&view)),
+            view,
+            history: History::default(),
             surveyor: Surveyor::default(),
             events: UnrecordedEvents::default(),
             failure: Failure::default(),
@@ -137,6 +144,18 @@ impl ExternalReconciler {
         // After the first convergence, an instance has no policy only because its owner deleted it.
         observed.backup_policy = stored.observed_generation > 0 || self.world.has_backup_policy(&self.id).await?;
         self.events.saw(&observed, now);
+
+        let snapshots = self.view.snapshots_of(&self.id);
+        let snapshots: Vec<&Snapshot> = snapshots.iter().map(Arc::as_ref).collect();
+        self.history = stored.history.resumed(&self.history, &instance.value, &snapshots, now);
+        let (serving, expected) = (cluster.targets(&external.serving), self.history.highest);
+        if let Some(revision) =
+            revision::read(clusters.reader.as_ref(), attachment.cluster_id, &serving, expected).await
+        {
+            self.history.saw(revision, &instance.value, &snapshots);
+        }
+        status.history.update(&self.history, now);
+        status.report_history(self.history.loss(), now);
 
         status.external = Some(external);
         status.defragmenting = status.defragmenting.filter(|running| running.continues(&observed, now));

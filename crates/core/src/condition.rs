@@ -82,7 +82,10 @@ impl Condition {
         match self.kind {
             ConditionKind::HostDiskLeft => self.severity() == Severity::Critical,
             ConditionKind::LeaseRuns => matches!(self.reason.facts(), [Fact::IsolatedSince { .. }]),
-            kind => matches!(kind, ConditionKind::UpgradeSucceeded | ConditionKind::ClusterAccessible),
+            kind => matches!(
+                kind,
+                ConditionKind::UpgradeSucceeded | ConditionKind::ClusterAccessible | ConditionKind::HistoryKept
+            ),
         }
     }
 }

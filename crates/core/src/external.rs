@@ -2,6 +2,7 @@
 
 pub mod advice;
 pub mod health;
+pub mod history;
 pub mod network;
 pub mod survey;
 #[cfg(test)]

@@ -269,6 +269,7 @@ impl Migration {
             cluster_id: status.cluster_id,
             next_ordinal: status.next_ordinal,
             next_event: status.next_event,
+            history: status.history.clone(),
             migration: migration.map(|progress| MigrationStatus { stage: Stage::Aborted, abandoned, ..progress }),
             ..Status::default()
         };

@@ -141,7 +141,7 @@ fn without_task(instance: &Instance, status: &Status) -> Phase {
     let is_losing_volumes = status.conditions.iter().any(|condition| {
         !condition.holds && matches!(condition.kind, ConditionKind::ClaimsKept | ConditionKind::NamespaceKept)
     });
-    if status.halted(instance).is_some() || is_losing_volumes {
+    if status.halted(instance).is_some() || is_losing_volumes || status.has_lost_history() {
         Phase::Abnormal
     } else if is_hibernated(instance, status) {
         Phase::Hibernated

@@ -22,7 +22,7 @@ use crate::{
     clock::Boot,
     condition::{self, Condition},
     divergence::{Difference, UserCheck},
-    external::ExternalStatus,
+    external::{ExternalStatus, history::History},
     hibernation::Hibernation,
     instance::{Restore, RunConfig, Spec},
     internet::PublicAddress,
@@ -70,6 +70,9 @@ pub struct Status {
     /// The members of an external cluster. They are never in `members`, so no action on hosted members can address them.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub external: Option<ExternalStatus>,
+    /// The revisions of an attached cluster, also during its migration.
+    #[serde(default, skip_serializing_if = "History::is_empty")]
+    pub history: History,
     /// The latest migration from an attached cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,

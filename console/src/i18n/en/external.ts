@@ -25,7 +25,7 @@ export const external = {
   'external.endpointsHint': 'One for each member is best, such as https://10.0.0.11:2379. A load balancer also works.',
   'external.key': 'Client key (PEM)',
   'external.label': 'External, not self-healing',
-  'external.newCluster': 'Accept a rebuilt cluster with a new ID',
+  'external.newCluster': 'Accept a rebuilt cluster with a new ID or a lower revision',
   'external.onRequest': 'Only on request',
   'external.password': 'Password',
   'external.replaceHint':

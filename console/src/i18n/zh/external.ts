@@ -24,7 +24,7 @@ export const external: Record<keyof typeof en, string> = {
   'external.endpointsHint': '最好为每个成员各填一个，例如 https://10.0.0.11:2379。也可以填写负载均衡器的地址。',
   'external.key': '客户端私钥（PEM）',
   'external.label': '外部集群，不会自动修复',
-  'external.newCluster': '接受 ID 不同的重建集群',
+  'external.newCluster': '接受 ID 不同或版本号更低的重建集群',
   'external.onRequest': '仅按请求执行',
   'external.password': '密码',
   'external.replaceHint': '请填写全部凭证，包括未变更的部分。新凭证通过检查后才会替换已保存的凭证。',

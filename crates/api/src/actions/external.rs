@@ -72,8 +72,8 @@ action! {
             "User" user: Option<String> => length(0, 256), example("root");
             /// Password of that user.
             "Password" password: Option<String> => length(0, 1024), sensitive(), example("correct horse");
-            /// Whether to accept a different cluster ID, such as after the cluster was rebuilt. Retention then replaces the
-            /// earlier cluster's scheduled snapshots with the new one's. Default: false.
+            /// Whether to accept a different cluster ID or a lower revision, such as after the cluster was rebuilt or restored.
+            /// Retention then replaces the earlier cluster's scheduled snapshots with the new one's. Default: false.
             "AcceptNewCluster" accept_new_cluster: Option<bool> => example("false");
         }
         response: ModifyEtcdAttachmentResponse {}

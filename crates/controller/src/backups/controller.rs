@@ -13,6 +13,7 @@ use cetcd_core::{
         retention,
     },
     event::{Event, EventKind, Level},
+    external::history::holds_retention,
     observed::Observed,
 };
 use cetcd_store::{
@@ -183,6 +184,7 @@ impl BackupController {
             born,
             ready,
             hibernating: seen.status.hibernation.is_some(),
+            holds_retention: instance.is_some_and(|known| holds_retention(&known.value, &seen.status, &snapshots)),
             policies: &policies,
             snapshots: &snapshots,
             before_change,

@@ -25,6 +25,8 @@ pub struct Observation<'a> {
     pub ready: bool,
     /// Whether its members are stopped for a hibernation, or are still waking. No snapshot is taken then.
     pub hibernating: bool,
+    /// Whether retention is suspended, because older snapshots have data that the cluster has lost.
+    pub holds_retention: bool,
     /// Its policies.
     pub policies: &'a [Policy],
     /// Its snapshots.
@@ -154,6 +156,9 @@ fn free_name(observation: &Observation<'_>, policy: &str, slot: Timestamp) -> St
 }
 
 fn collect(observation: &Observation<'_>, now: Timestamp) -> Option<Next> {
+    if observation.holds_retention {
+        return None;
+    }
     let surplus = retention::surplus(observation.policies, observation.snapshots);
     let oldest = surplus.into_iter().find(|snapshot| snapshot.removable_at(now).is_none())?;
     Some(Next::Collect { name: oldest.name.clone() })

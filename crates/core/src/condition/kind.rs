@@ -63,6 +63,13 @@ conditions! {
         advice: "The cluster may still be serving its clients, but it is neither monitored nor backed up. Check its members and the network. If its addresses or credentials have changed, run `cetcd attach ID --update` with the new ones. If the cluster was rebuilt, add `--accept-new-cluster`."
             / "集群可能仍在为客户端提供服务，但已无法监控和备份。请检查其成员和网络。若地址或凭证已变更，请使用新的地址或凭证执行 `cetcd attach ID --update`。若集群已重建，请加上 `--accept-new-cluster`。",
     }
+    /// An attached cluster still has the writes that it had.
+    HistoryKept {
+        Critical, alert: "EtcdHistoryLost", next: "cetcd snapshot list ID",
+        trouble: "the attached cluster has lost data" / "已接入的集群丢失了数据",
+        advice: "Retention deletes no snapshot until you accept the loss. The latest snapshots may lack the data, so restore an earlier one with `cetcd snapshot restore ID SNAPSHOT --new NAME`. To accept the cluster as it is now, run `cetcd attach ID --update --accept-new-cluster` with its credentials. During a migration, see `cetcd migrate status ID`."
+            / "在您接受这次丢失之前，保留规则不会删除任何快照。最新的快照可能缺少这些数据，请用 `cetcd snapshot restore ID SNAPSHOT --new NAME` 恢复更早的快照。若要接受集群的现状，请带上凭证执行 `cetcd attach ID --update --accept-new-cluster`。迁移期间请查看 `cetcd migrate status ID`。",
+    }
     /// Every member serves linearizable reads.
     MembersHealthy {
         Warning, alert: "EtcdMemberDown", next: "cetcd logs ID",

@@ -137,6 +137,9 @@ pub struct Requests {
     /// The last requested restore. The status says whether it has finished.
     #[serde(default)]
     pub restore: Option<Restore>,
+    /// How often the owner has accepted that the attached cluster was rebuilt.
+    #[serde(default, skip_serializing_if = "is_zero")]
+    pub rebuilds_accepted: u64,
     /// The open migration from an attached cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<Box<Migration>>,
@@ -146,6 +149,11 @@ pub struct Requests {
     /// that does not know this field would then delete the members.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub releasing: bool,
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_zero(count: &u64) -> bool {
+    *count == 0
 }
 
 impl Requests {

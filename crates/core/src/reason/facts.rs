@@ -579,6 +579,10 @@ facts! {
     CreationAwaitsBinaries { version: EtcdVersion, id: String }
         "the creation continues automatically once etcd {version} can be installed. To give up, run `cetcd delete {id}`"
         / "etcd {version} 可以安装后，创建会自动继续。如需放弃，请执行 `cetcd delete {id}`",
+    RevisionFell { from: i64, to: i64 }
+        "the cluster's revision fell from {from} to {to}, so it was wiped or restored from older data"
+        / "集群的版本号从 {from} 降到了 {to}，说明它被清空或从较旧的数据恢复过",
+    SnapshotBeforeFall { name: String } "the last snapshot from before the loss is {name}" / "丢失之前的最后一个快照是 {name}",
 
     // Migration.
     JoinsSource { ordinal: u32 }

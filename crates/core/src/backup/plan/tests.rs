@@ -28,6 +28,7 @@ fn plan(policies: &[Policy], snapshots: &[Snapshot], now: i64) -> Next {
             policies,
             snapshots,
             before_change: CHANGE,
+            holds_retention: false,
         },
         at(now),
     )
@@ -133,6 +134,7 @@ fn nothing_is_begun_for_what_cannot_be_asked_but_what_was_deleted_goes() {
             policies: &policies,
             snapshots: all,
             before_change: CHANGE,
+            holds_retention: false,
         };
         next(&observation, at(5000))
     };
@@ -287,6 +289,7 @@ fn hibernation_takes_no_snapshot_and_keeps_the_stored_ones() {
             policies: &policies,
             snapshots,
             before_change: CHANGE,
+            holds_retention: false,
         };
         next(&observation, at(1_000_000_000))
     };
@@ -299,4 +302,22 @@ fn hibernation_takes_no_snapshot_and_keeps_the_stored_ones() {
     assert_eq!(asleep(&all), Next::Wait { until: None });
     all.push(manual("late", 1400));
     assert_eq!(asleep(&all), Next::Collect { name: "late".to_owned() });
+}
+
+#[test]
+fn held_retention_collects_nothing() {
+    let (id, policies, snapshots) = (id(), [policy("p", 600, 1)], [taken("p", 100), taken("p", 200)]);
+    for holds_retention in [false, true] {
+        let observation = Observation {
+            instance: &id,
+            born: at(0),
+            ready: true,
+            hibernating: false,
+            holds_retention,
+            policies: &policies,
+            snapshots: &snapshots,
+            before_change: CHANGE,
+        };
+        assert_eq!(collect(&observation, at(300)).is_none(), holds_retention);
+    }
 }

@@ -95,6 +95,7 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 self.require_view(stored.revision).await?;
                 self.require_allowed(context, &instance, &[])?;
             }
+            instance.spec.requests.rebuilds_accepted += u64::from(request.accept_new_cluster == Some(true));
             // Objects of earlier restore tests are removed from this namespace when the cluster is detached.
             let restore_tests = current.restore_tests.clone();
             let attachment = Attachment { restore_tests, ..attachment.clone() };

@@ -37,6 +37,9 @@ impl Handler<StartEtcdMigration> for Service {
         if self.view.status(id).is_none_or(|status| status.observed_generation == 0) {
             return Err(not_observed(id));
         }
+        if self.view.status(id).is_some_and(|status| status.has_lost_history()) {
+            return Err(loss_not_accepted(id));
+        }
         let mut wanted =
             Instance { spec: self.hosted_spec(context, &known.spec, &request)?, ..Instance::clone(&known) };
         let in_pods = wanted.spec.hosting.kubernetes().is_some();
@@ -220,5 +223,16 @@ fn changed_meanwhile(id: &InstanceId) -> Error {
     denied(
         format!("The instance `{id}` was changed during the preflight check. Try again."),
         format!("实例 `{id}` 在预检期间发生了变更，请重试。"),
+    )
+}
+
+fn loss_not_accepted(id: &InstanceId) -> Error {
+    denied(
+        format!(
+            "The cluster of the instance `{id}` has lost data, as `cetcd status {id}` shows. To migrate it as it is now, first run `cetcd attach {id} --update --accept-new-cluster` with its credentials."
+        ),
+        format!(
+            "实例 `{id}` 的集群丢失了数据，详见 `cetcd status {id}`。若要按现状迁移，请先带上凭证执行 `cetcd attach {id} --update --accept-new-cluster`。"
+        ),
     )
 }

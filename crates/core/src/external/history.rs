@@ -1,0 +1,184 @@
+//! Whether an attached cluster still has the writes that it had. A wiped or restored cluster keeps its ID, so only its
+//! revision shows the loss. See `docs/design/external-clusters.md#a-revision-that-falls`.
+
+use jiff::{SignedDuration, Timestamp};
+use serde::{Deserialize, Serialize};
+
+use crate::{
+    Instance, Status,
+    backup::Snapshot,
+    clock::is_over,
+    condition::{self, ConditionKind},
+    reason::{Fact, Reason},
+};
+
+/// How often a rising revision is stored. A busy cluster would otherwise rewrite the status at every observation.
+const STORE_EVERY: SignedDuration = SignedDuration::from_secs(60);
+
+/// The revisions that an attached cluster has reached.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct History {
+    /// The highest known revision.
+    pub highest: i64,
+    /// The fall that the owner has not accepted yet. It stays when new writes raise the revision again.
+    pub fall: Option<Fall>,
+    stored_at: Option<Timestamp>,
+    /// The value of `Requests::rebuilds_accepted` that this history began with.
+    accepted: u64,
+    /// Snapshots up to this time belong to an earlier history.
+    began_at: Option<Timestamp>,
+}
+
+/// A linearizable read at a lower revision than an earlier one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fall {
+    from: i64,
+    to: i64,
+    /// The good snapshot with the highest revision at that time.
+    snapshot: Option<String>,
+}
+
+impl History {
+    /// Whether there is nothing to store.
+    pub fn is_empty(&self) -> bool {
+        *self == Self::default()
+    }
+
+    /// The history before an observation. It combines the stored one, the result of the `last` observation, the snapshots
+    /// and the owner's acceptance.
+    #[must_use]
+    pub fn resumed(&self, last: &Self, instance: &Instance, snapshots: &[&Snapshot], now: Timestamp) -> Self {
+        let accepted = instance.spec.requests.rebuilds_accepted;
+        if accepted != self.accepted {
+            // The clock may have been set back since a snapshot.
+            let began_at = snapshots.iter().map(|snapshot| snapshot.taken_at()).chain([now]).max();
+            return Self { accepted, began_at, ..Self::default() };
+        }
+        let last = if last.accepted == accepted { last } else { self };
+        let backed_up = self.own(instance, snapshots).into_iter().map(|(revision, _)| revision);
+        Self {
+            highest: backed_up.fold(self.highest.max(last.highest), i64::max),
+            fall: self.fall.as_ref().or(last.fall.as_ref()).cloned(),
+            ..*self
+        }
+    }
+
+    /// Adds a revision that was read after everything that `highest` includes.
+    pub fn saw(&mut self, revision: i64, instance: &Instance, snapshots: &[&Snapshot]) {
+        if revision < self.highest && self.fall.is_none() {
+            let own = self.own(instance, snapshots).into_iter();
+            let newer = own.filter(|(own, snapshot)| *own > revision && snapshot.is_good());
+            let snapshot = newer.max_by_key(|(own, _)| *own).map(|(_, snapshot)| snapshot.name.clone());
+            self.fall = Some(Fall { from: self.highest, to: revision, snapshot });
+        }
+        self.highest = self.highest.max(revision);
+    }
+
+    /// Replaces the stored history with `seen`, unless the revision has only risen a little since a recent write.
+    pub fn update(&mut self, seen: &Self, now: Timestamp) {
+        let is_due = self.stored_at.is_none_or(|at| is_over(at, STORE_EVERY, now)) || seen.highest / 2 >= self.highest;
+        if seen.accepted != self.accepted || seen.fall != self.fall || (is_due && seen.highest > self.highest) {
+            *self = Self { stored_at: Some(now), ..seen.clone() };
+        }
+    }
+
+    /// Describes the fall. Empty if there is none.
+    pub fn loss(&self) -> Reason {
+        let Some(Fall { from, to, snapshot }) = self.fall.clone() else { return Reason::default() };
+        Reason::from(Fact::RevisionFell { from, to }).and(snapshot.map(|name| Fact::SnapshotBeforeFall { name }))
+    }
+
+    /// The stored snapshots of this history, with their revisions.
+    fn own<'a>(&self, instance: &Instance, snapshots: &[&'a Snapshot]) -> Vec<(i64, &'a Snapshot)> {
+        let cluster_id = instance.spec.attachment().map(|attachment| attachment.cluster_id);
+        let with_revision = |snapshot: &'a Snapshot| {
+            let contents = snapshot.contents.as_ref().filter(|contents| Some(contents.cluster_id) == cluster_id)?;
+            (snapshot.is_stored() && Some(snapshot.taken_at()) > self.began_at).then_some((contents.revision, snapshot))
+        };
+        snapshots.iter().copied().filter_map(with_revision).collect()
+    }
+}
+
+impl Status {
+    /// Whether the attached cluster has lost writes, and its owner has not accepted that.
+    pub fn has_lost_history(&self) -> bool {
+        self.conditions.iter().any(|condition| condition.kind == ConditionKind::HistoryKept && !condition.holds)
+    }
+
+    /// Sets `HistoryKept`, which is listed only after its first failure.
+    pub fn report_history(&mut self, loss: Reason, now: Timestamp) {
+        if !loss.is_empty() || self.has_lost_history() {
+            condition::set(&mut self.conditions, ConditionKind::HistoryKept, loss.is_empty(), loss, now);
+        }
+    }
+}
+
+/// Whether retention must delete nothing. The newest snapshot can show a fall before the status does.
+pub fn holds_retention(instance: &Instance, status: &Status, snapshots: &[Snapshot]) -> bool {
+    let own = status.history.own(instance, &snapshots.iter().collect::<Vec<_>>());
+    let newest = own.iter().max_by_key(|(_, snapshot)| snapshot.taken_at());
+    let has_fallen = newest.is_some_and(|(newest, _)| own.iter().any(|(revision, _)| revision > newest));
+    has_fallen || status.history.fall.is_some() || status.has_lost_history()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        backup::testing::taken,
+        external::{Attachment, tests::attachment},
+        instance::Hosting,
+        testing::{self, at},
+    };
+
+    fn attached() -> Instance {
+        let mut instance = testing::instance(1);
+        instance.spec.hosting = Hosting::External(Box::new(Attachment { cluster_id: 1, ..attachment(&[]) }));
+        instance
+    }
+
+    /// One observation by a control plane that has just started.
+    fn observe(stored: &mut History, instance: &Instance, snapshots: &[&Snapshot], revision: i64, second: i64) {
+        let mut seen = stored.resumed(&History::default(), instance, snapshots, at(second));
+        seen.saw(revision, instance, snapshots);
+        stored.update(&seen, at(second));
+    }
+
+    #[test]
+    fn fall_below_a_snapshot_stays_until_it_is_accepted() {
+        let (mut instance, mut stored, good) = (attached(), History::default(), taken("p", 100));
+        for revision in [1, 500] {
+            observe(&mut stored, &instance, &[&good], revision, 200);
+            assert_eq!(stored.fall, Some(Fall { from: 7, to: 1, snapshot: Some(good.name.clone()) }));
+        }
+        instance.spec.requests.rebuilds_accepted += 1;
+        // The clock was set back to before the snapshot.
+        for second in [50, 51] {
+            observe(&mut stored, &instance, &[&good], 3, second);
+            assert_eq!(stored.fall, None);
+        }
+        observe(&mut stored, &instance, &[&good], 2, 52);
+        assert_eq!(stored.fall, Some(Fall { from: 3, to: 2, snapshot: None }));
+    }
+
+    #[test]
+    fn rising_revision_is_remembered_and_stored_once_a_minute() {
+        let (instance, mut stored) = (attached(), History::default());
+        for (revision, second, expected) in [(100, 0, 100), (110, 59, 100), (120, 60, 120)] {
+            observe(&mut stored, &instance, &[], revision, second);
+            assert_eq!(stored.highest, expected);
+        }
+        let last = History { highest: 130, ..History::default() };
+        assert_eq!(stored.resumed(&last, &instance, &[], at(61)).highest, 130);
+    }
+
+    #[test]
+    fn emptier_snapshot_holds_retention_before_the_status_does() {
+        let mut all = [taken("p", 100), taken("p", 200)];
+        assert!(!holds_retention(&attached(), &Status::default(), &all));
+        all[1].contents.as_mut().unwrap().revision = 1;
+        assert!(holds_retention(&attached(), &Status::default(), &all));
+        assert!(!holds_retention(&testing::instance(1), &Status::default(), &all));
+    }
+}
