@@ -78,6 +78,8 @@ documented! {
         HibernationOpen,
         /// The source of a migration has been removed, but the migration has not ended.
         MigrationOpen,
+        /// The source of a migration has lost data.
+        SourceLostData,
         /// The restored data has passed its check.
         RestoreChecked,
         /// The request replaces a user's CA that has expired.

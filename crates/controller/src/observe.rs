@@ -5,6 +5,7 @@ mod hashes;
 mod member;
 mod revisions;
 mod source;
+mod split;
 mod users;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
@@ -15,6 +16,7 @@ use cetcd_core::{
     certificates::Issued,
     clock::is_over,
     condition::ConditionKind,
+    external::history::History,
     internet::has_certificates,
     membership::Identity,
     observed::{Observed, ObservedEndpoint, ObservedMember, Peer, Process, SurvivorState},
@@ -52,6 +54,8 @@ pub(crate) struct Memory {
     leader: Option<u32>,
     /// How many observations in a row gave way to the end of a process.
     gave_way: u8,
+    /// The history of a migration's source, which may be ahead of the stored one.
+    history: History,
     /// What was last seen of auth.
     auth: Option<SeenAuth>,
     /// Whose data members have, by their disks.
@@ -116,17 +120,25 @@ pub(crate) async fn observe(
         let certificates = certificates.clone();
         async move { member::observe(world, instance, status, ordinal, view, certificates, is_electing).await }
     }));
-    let (members, not_let_in): (Vec<_>, Vec<_>) = ends.unless_one_comes(members).await?.into_iter().unzip();
+    let (mut members, not_let_in): (Vec<_>, Vec<_>) = ends.unless_one_comes(members).await?.into_iter().unzip();
     let leads = |member: &&ObservedMember| member.serving().is_some_and(|serving| serving.leader);
     memory.leader = members.iter().find(leads).map(|member| member.ordinal);
     let complete = certificates
         .as_ref()
         .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
     let mut through = through(instance, status, &members, certificates.as_deref());
-    let (source, of_source) = Box::pin(source::observe(world, instance, status, &members)).await;
+    let (mut source, mut of_source) = Box::pin(source::observe(world, instance, status, &members)).await;
     through.extend_from_slice(&of_source);
-    let Cluster { membership, alarms, revision, refused } =
-        ends.unless_one_comes(observe_cluster(world, instance, &through)).await?;
+    let mut cluster = ends.unless_one_comes(observe_cluster(world, instance, &through)).await?;
+    // After the member list was read, so that a source that is wiped in between is noticed.
+    let sides = split::Sides { world, instance, status, members: &members, source: &of_source };
+    if !Box::pin(sides.compare(&mut source, &mut memory.history)).await? && !of_source.is_empty() {
+        through.truncate(through.len() - of_source.len());
+        of_source.clear();
+        cluster = ends.unless_one_comes(observe_cluster(world, instance, &through)).await?;
+    }
+    split::discount_learners(instance, status, &source, &mut members);
+    let Cluster { membership, alarms, revision, refused } = cluster;
     memory.gave_way = 0;
     let refused = refused.or_else(|| not_let_in.into_iter().flatten().next());
     memory.was_refused = refused.is_some();

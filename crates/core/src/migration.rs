@@ -2,19 +2,20 @@
 
 mod census;
 pub(crate) mod health;
+mod split;
 
 use std::net::{IpAddr, SocketAddr};
 
 use serde::{Deserialize, Serialize};
 
-pub use self::census::Census;
+pub use self::{census::Census, split::was_removed};
 use crate::{
     Instance, Status,
     action::Action,
     condition::ConditionKind,
-    external::{Attachment, VPC_ID},
+    external::{Attachment, VPC_ID, history::History},
     instance::{ClusterSpec, DEFAULT_SIZE, Hosting},
-    plan::Inputs,
+    plan::{Inputs, Step},
     recovery::QuorumState,
 };
 
@@ -61,6 +62,12 @@ pub struct MigrationStatus {
     pub reached: Vec<u64>,
     /// The IDs of hosted members that were deleted while the source may still list them.
     pub abandoned: Vec<u64>,
+    /// The IDs of the hosted members that cetcd has decided to remove from the cluster.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub withdrawn: Vec<u64>,
+    /// The ordinals of the hosted members with data that the source neither lists nor is known to have removed.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub forgotten: Vec<u32>,
 }
 
 /// The progress of a migration.
@@ -121,6 +128,10 @@ pub struct ObservedSource {
     pub error: Option<String>,
     /// The IDs of the hosted learners that every serving member has connected to.
     pub reaches: Vec<u64>,
+    /// The source's history, including this observation.
+    pub history: Option<History>,
+    /// The next value of [`MigrationStatus::forgotten`], or `None` if it is unknown.
+    pub forgotten: Option<Vec<u32>>,
 }
 
 /// A URL at which a member of the source served.
@@ -301,6 +312,8 @@ pub fn begun(instance: &Instance, status: &Status) -> Option<Status> {
         source: source.collect(),
         reached: Vec::new(),
         abandoned: Vec::new(),
+        withdrawn: Vec::new(),
+        forgotten: Vec::new(),
     };
     Some(Status {
         cluster_id: Some(migration.source.cluster_id),
@@ -313,10 +326,14 @@ pub fn begun(instance: &Instance, status: &Status) -> Option<Status> {
     })
 }
 
-/// Adds an observation to the status that is about to be recorded.
-pub fn note(next: &mut Status, inputs: &Inputs<'_>) {
-    let Inputs { instance, status, observed, .. } = *inputs;
+/// Adds an observation and the next step to the status that is about to be recorded.
+pub fn note(next: &mut Status, inputs: &Inputs<'_>, step: &Step) {
+    let Inputs { instance, status, observed, now, .. } = *inputs;
     let Some(migration) = Migration::with_source(instance, status) else { return };
+    if let Some(seen) = &observed.source.history {
+        next.history.update(seen, now);
+    }
+    next.report_history(observed.source.loss(status), now);
     // Hosted members that are cut off from a serving source have nothing to recover.
     let is_recoverable = migration.goal == Goal::Finish && observed.source.serving.is_empty();
     if !is_recoverable && next.quorum.recovery().is_none() {
@@ -327,6 +344,13 @@ pub fn note(next: &mut Status, inputs: &Inputs<'_>) {
     }
 
     let Some(progress) = &mut next.migration else { return };
+    if let Some(forgotten) = &observed.source.forgotten {
+        progress.forgotten.clone_from(forgotten);
+    }
+    let hosted = next.members.iter().filter_map(|record| Some(record.identity?.member_id));
+    let is_next =
+        |own: u64| matches!(step, Step::Act(Action::Migrate(MigrationStep::Withdraw { id, .. })) if *id == own);
+    progress.withdrawn = hosted.filter(|id| is_next(*id) || progress.withdrawn.contains(id)).collect();
     let census = Census::of(inputs);
     let learner_matches = census.as_ref().and_then(Census::learner).is_none_or(|(_, peer)| {
         let order = crate::divergence::of_learner(inputs.status, inputs.observed, peer.id);

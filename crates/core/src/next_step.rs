@@ -192,9 +192,9 @@ impl NextStep {
     pub fn answers(&self, kind: ConditionKind) -> bool {
         let is_about_cluster = kind.is_about_serving() || kind == ConditionKind::Reconciled;
         match self {
+            Self::ReadMigration => is_about_cluster || kind == ConditionKind::HistoryKept,
             Self::SupplyPassword
             | Self::AdmitPod
-            | Self::ReadMigration
             | Self::Restore
             | Self::RestoreWithoutBackup { .. }
             | Self::Unprotect

@@ -98,6 +98,10 @@ pub enum Change {
     FinishMigration,
     /// Back from a migration.
     AbortMigration,
+    /// `migrate finish --force`.
+    ForceFinish,
+    /// `migrate abort --force`.
+    ForceAbort,
 }
 
 /// A connection to one control plane.
@@ -309,12 +313,13 @@ impl Client {
                 self.send::<api::HibernateEtcdInstance>(request).await
             }
             Change::Wake => self.send::<api::WakeEtcdInstance>(api::WakeEtcdInstanceRequest { instance_id }).await,
-            Change::FinishMigration => {
-                self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest { instance_id, force: None })
-                    .await
+            Change::FinishMigration | Change::ForceFinish => {
+                let force = Some(matches!(change, Change::ForceFinish));
+                self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest { instance_id, force }).await
             }
-            Change::AbortMigration => {
-                self.send::<api::AbortEtcdMigration>(api::AbortEtcdMigrationRequest { instance_id, force: None }).await
+            Change::AbortMigration | Change::ForceAbort => {
+                let force = Some(matches!(change, Change::ForceAbort));
+                self.send::<api::AbortEtcdMigration>(api::AbortEtcdMigrationRequest { instance_id, force }).await
             }
             Change::Recover => {
                 let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false) };

@@ -72,6 +72,8 @@ pub(crate) struct Host {
     pub kubernetes: Option<cetcd_runtime_kubernetes::model::Model>,
     /// Which members lack a write, in scenarios that model that.
     pub divergence: Option<crate::divergence::Model>,
+    /// The source of a migration, after it was wiped or restored.
+    pub rebuilt: Option<crate::migration::rebuilt::Rebuilt>,
     pub violations: Vec<String>,
     /// Nothing is due before; 0 where that is not known.
     pub quiet_until: i64,

@@ -4,6 +4,8 @@
 //! The source's members are members of the simulated machine that the runtime does not report. The preflight check needs
 //! real certificates, so the records of a started migration are written directly. All later requests go to the handlers.
 
+pub(crate) mod rebuilt;
+
 use std::net::SocketAddr;
 
 use cetcd_controller::{Issue, Names, Request};
@@ -42,12 +44,18 @@ pub struct Counts {
     pub finished: u64,
     /// Migrations that were aborted.
     pub aborted: u64,
+    /// Migrations that continued from a hosted voter after the source had lost its data.
+    pub recovered: u64,
+    /// Migrations that were aborted by force after such a loss.
+    pub discarded: u64,
 }
 
 /// Runs the scenario of `seed`. The error names the seed and the first violation.
 pub fn run(seed: u64, counts: &mut Counts) -> Result<(), String> {
     let outcome = begin(seed).and_then(|mut scenario| {
-        if seed.is_multiple_of(2) {
+        if seed.is_multiple_of(3) {
+            rebuilt::run(&mut scenario, counts)
+        } else if seed.is_multiple_of(2) {
             finish(&mut scenario).map(|()| counts.finished += 1)
         } else {
             abort(&mut scenario).map(|()| counts.aborted += 1)

@@ -1,6 +1,7 @@
 // The part of the Configuration tab that starts, shows, finishes and aborts a migration.
 
 import { useState } from 'react'
+import { useHealth } from '../../api/queries'
 import { useT } from '../../i18n'
 import { Field } from '../../ui/Field'
 import { Input } from '../../ui/Input'
@@ -19,10 +20,12 @@ export function MigrationGroup() {
   const t = useT()
   const instance = useShownInstance()
   const migration = useMigration(instance.InstanceId)
+  const conditions = useHealth(instance.InstanceId).data?.Conditions
+  const hasLostData = conditions?.some((one) => one.Type === 'HistoryKept' && !one.Holds)
   const canStart = isExternal(instance)
   if (!migration || (migration.State === 'none' && !canStart)) return null
   const { State, Members, NextSteps } = migration
-  const canEnd = isOpen(State) && State !== 'finishing'
+  const canEnd = isOpen(State) && (State !== 'finishing' || hasLostData)
   return (
     <SettingGroup title={t('migration.title')}>
       <Setting

@@ -88,10 +88,11 @@ action! {
 action! {
     /// Removes the hosted members from the cluster and deletes them, with the instance's endpoint and certificates. The
     /// source keeps every write, and the instance is external again. Clients that use the hosted endpoint lose their
-    /// connection. This is refused after FinishEtcdMigration.
+    /// connection. This is refused after FinishEtcdMigration, unless it is forced and the source has lost data.
     changes AbortEtcdMigration in "etcd" {
         access: Destroy on Instance("InstanceId"),
         states: CHANGE except [Hosted, Deleting] and [Migrating]
+            and [Finishing] if SourceLostData
             and [Hosted, External] if Unchanged
             and [Busy] if ResolvesTask,
         extension: true,

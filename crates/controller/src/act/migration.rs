@@ -8,7 +8,9 @@ use cetcd_cluster::{
 };
 use cetcd_core::{
     Status,
+    external::history::History,
     migration::{MigrationStep, Stage},
+    reason::Reason,
 };
 use cetcd_store::{
     Compare, Txn, external, issued, migration,
@@ -100,7 +102,10 @@ fn at_stage(subject: &Subject<'_>, stage: Stage) -> Status {
 /// Members get their own peer certificates from here on. They trust the source's CA until all of them have switched.
 async fn separate(world: &World, subject: &Subject<'_>) -> Result<()> {
     let id = &subject.instance.value.id;
-    let txn = recording(world, subject, &at_stage(subject, Stage::Separating), |all| {
+    let mut status = at_stage(subject, Stage::Separating);
+    status.history = History::default();
+    status.report_history(Reason::default(), world.clock.now());
+    let txn = recording(world, subject, &status, |all| {
         if let Some(source) = &mut all.source {
             source.members.clear();
         }

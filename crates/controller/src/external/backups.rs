@@ -9,13 +9,19 @@ use cetcd_core::{
 use futures::future::join_all;
 
 use super::ExternalSupport;
-use crate::backups::{Cluster, Source};
+use crate::{
+    backups::{Cluster, Source},
+    observe::target,
+};
 
 /// Chooses a follower that serves now, or else the leader.
 pub(crate) async fn source(clusters: &Clusters, seen: &Cluster<'_>) -> Option<Source> {
     let (instance, status) = (&seen.instance.value, seen.status);
     let attachment = instance.spec.attachment()?;
     let cluster_id = attachment.cluster_id;
+    if instance.spec.hosting.is_hosted() && !seen.observed.source.loss(status).is_empty() {
+        return newest_hosted(clusters, seen, cluster_id).await;
+    }
     let of_migration = seen.observed.source.serving.iter().map(|contact| &contact.url);
     let urls: Vec<&String> =
         status.of_attached(attachment).into_iter().flat_map(|external| &external.serving).chain(of_migration).collect();
@@ -35,6 +41,21 @@ pub(crate) async fn source(clusters: &Clusters, seen: &Cluster<'_>) -> Option<So
         database_bytes: member.database_bytes,
         outline: Outline::of(&instance.spec),
     })
+}
+
+/// Chooses the hosted member with the highest revision, after the source has lost data. A snapshot needs no quorum.
+async fn newest_hosted(clusters: &Clusters, seen: &Cluster<'_>, cluster_id: u64) -> Option<Source> {
+    let instance = &seen.instance.value;
+    let asked = seen.status.members.iter().map(|record| async move {
+        let target = target(instance, record.client, seen.certificates)?;
+        let member = clusters.reader.status(&target).await.ok()?;
+        let can_stream = !member.learner || record.run.version.at_least(3, 5);
+        (can_stream && member.cluster_id == cluster_id).then(|| (target, record.run.version.clone(), member))
+    });
+    let (target, version, member) =
+        join_all(asked).await.into_iter().flatten().max_by_key(|(.., member)| member.revision)?;
+    let outline = Outline::of(&instance.spec);
+    Some(Source { target, login: None, cluster_id, version, database_bytes: member.database_bytes, outline })
 }
 
 /// Returns the snapshot with the version that its restore test runs. An external cluster may run a version that this

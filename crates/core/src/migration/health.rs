@@ -29,6 +29,7 @@ pub(crate) fn adjust(inputs: &Inputs<'_>, mut found: Vec<Found>) -> Vec<Found> {
     for (kind, holds, reason) in &mut found {
         (*holds, *reason) = match kind {
             ConditionKind::MembersHealthy => (down.is_empty(), down.clone()),
+            ConditionKind::Quorum if !has_quorum && status.has_lost_history() => (false, Fact::SourceIsSplit.into()),
             ConditionKind::Quorum if !has_quorum => (false, Fact::MigrationHasNoQuorum.into()),
             ConditionKind::Quorum | ConditionKind::MembersKnown => (true, Reason::default()),
             _ => continue,
@@ -40,6 +41,9 @@ pub(crate) fn adjust(inputs: &Inputs<'_>, mut found: Vec<Found>) -> Vec<Found> {
 /// Empty if the source serves and none of its members is known to be down.
 pub(crate) fn why_source_is_down(status: &Status, observed: &Observed) -> Reason {
     let source = &observed.source;
+    if source.serving.is_empty() && !source.loss(status).is_empty() {
+        return Fact::SourceIsSplit.into();
+    }
     if let Some(error) = source.error.clone().filter(|_| source.serving.is_empty()) {
         return Fact::SourceUnreachable { error }.into();
     }

@@ -35,11 +35,19 @@ pub(super) fn run(inputs: &Inputs<'_>) -> Option<Plan> {
         .or_else(|| serve(inputs))
         .or_else(|| creation::prepare(inputs))
         .or_else(|| certificates::end_connections(inputs));
-    Some(plan.unwrap_or_else(|| match Census::of(inputs) {
-        None => without_list(inputs),
-        Some(census) if finishes => finish(inputs, &census),
-        Some(census) => join(inputs, &census),
+    Some(plan.unwrap_or_else(|| match (Census::of(inputs), hold(inputs)) {
+        (Some(census), _) if finishes => finish(inputs, &census),
+        (_, Some(hold)) => hold,
+        (Some(census), None) => join(inputs, &census),
+        (None, None) => without_list(inputs),
     }))
+}
+
+/// Waits for the owner to choose a side, because the source has lost data.
+fn hold(inputs: &Inputs<'_>) -> Option<Plan> {
+    let loss = inputs.observed.source.loss(inputs.status);
+    let is_held = !loss.is_empty() && goal(inputs)?.distrusts_source(&inputs.observed.members);
+    is_held.then(|| wait(inputs, loss))
 }
 
 /// Routes clients to the hosted voters. The endpoint opens with the first learner, so that its address can be given out.
@@ -254,6 +262,9 @@ fn promote(
 /// Removes the hosted members, and makes the instance external again.
 pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
     let goal = goal(inputs).filter(|goal| matches!(goal, Goal::Abort | Goal::Abandon))?;
+    if let Some(hold) = hold(inputs) {
+        return Some(hold);
+    }
     let census = Census::of(inputs);
     if census.as_ref().is_some_and(|census| census.source_voters() == 0) {
         return Some(source_is_gone(inputs));

@@ -602,6 +602,12 @@ facts! {
     SourceIsGone { id: String }
         "the source has no voting members left. Run `cetcd migrate finish {id} --force`"
         / "源集群已没有投票成员。请执行 `cetcd migrate finish {id} --force`",
+    SourceForgotMembers { ordinals: Vec<u32> }
+        "the source no longer lists the hosted {ordinals}, and there is no record of a removal"
+        / "源集群的成员列表中已没有托管的{ordinals}，也没有相应的移除记录",
+    SourceIsSplit
+        "the source no longer shares its history with the hosted members, whose data is kept"
+        / "源集群与托管成员的历史已不一致，托管成员的数据会被保留",
     SourceLeads "the leader is a member of the source" / "Leader 仍是源集群的成员",
     SourceIsReplaced { name: String }
         "the migration is finishing, and the source's member {name} is still in the cluster"

@@ -222,6 +222,9 @@ fn refused(refusal: Refusal, target: &Target, id: u64) -> Error {
 #[async_trait]
 impl ClusterReader for SimEtcd {
     async fn probe(&self, target: &Target) -> Result<Serving> {
+        if let Some(rebuilt) = self.0.rebuilt_at(Some(target)) {
+            return Ok(rebuilt.probe);
+        }
         let apply = |state: &mut State| {
             state.hold(target);
             let (ordinal, data) = Self::serving(state, target)?;
@@ -281,6 +284,9 @@ impl ClusterReader for SimEtcd {
     }
 
     async fn members(&self, through: &[Target]) -> Result<Vec<ClusterMember>> {
+        if let Some(rebuilt) = self.0.rebuilt_at(through.first()) {
+            return Ok(rebuilt.members);
+        }
         self.ask("members of", through, |state, target| {
             let cluster = &state.host.clusters[&target.instance];
             Ok(cluster.peers.iter().map(member).collect())
@@ -297,6 +303,9 @@ impl ClusterReader for SimEtcd {
     }
 
     async fn alarms(&self, through: &[Target]) -> Result<Vec<Alarm>> {
+        if self.0.rebuilt_at(through.first()).is_some() {
+            return Ok(Vec::new());
+        }
         self.ask("alarms of", through, |state, target| {
             let cluster = &state.host.clusters[&target.instance];
             let full = cluster.alarms.iter().map(|id| Alarm { member_id: *id, kind: AlarmKind::NoSpace });
@@ -322,6 +331,9 @@ impl ClusterReader for SimEtcd {
     }
 
     async fn status(&self, target: &Target) -> Result<MemberStatus> {
+        if let Some(rebuilt) = self.0.rebuilt_at(Some(target)) {
+            return Ok(rebuilt.status);
+        }
         self.ask_one("status of a member of", target, |state, target| {
             let (_, data) = Self::data_of(state, target)?;
             Self::may_know(state, target)?;

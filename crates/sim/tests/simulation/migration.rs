@@ -3,10 +3,10 @@
 use cetcd_sim::migration::{Counts, run};
 
 #[test]
-fn migrations_survive_crashes_failures_and_cut_links() {
+fn migrations_survive_crashes_cut_links_and_wiped_sources() {
     let mut counts = Counts::default();
-    for seed in 0..80 {
+    for seed in 0..120 {
         run(seed, &mut counts).unwrap();
     }
-    assert!(counts.finished > 0 && counts.aborted > 0, "{counts:?}");
+    assert!(counts.finished > 0 && counts.aborted > 0 && counts.recovered > 0 && counts.discarded > 0, "{counts:?}");
 }

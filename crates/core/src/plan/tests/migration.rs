@@ -10,7 +10,7 @@ use crate::{
     certificates::OnDisk,
     condition::ConditionKind,
     health,
-    migration::{Goal, MigrationStep, Stage},
+    migration::{Goal, MigrationStep, Stage, was_removed},
     observed::Observed,
     plan::Step,
     testing::{Given, at, plan, why_waits},
@@ -153,4 +153,27 @@ fn members_get_their_own_certificates_before_their_own_urls() {
         observed.membership.as_mut().unwrap()[index].urls = vec![record.own_peer_url()];
     }
     assert_eq!(decide(&observed), Step::Act(Action::Migrate(MigrationStep::Complete)));
+}
+
+#[test]
+fn source_that_forgot_the_hosted_members_holds_a_join_and_an_abort() {
+    for goal in [Goal::Join, Goal::Abort] {
+        let mut model = joined(1, 1);
+        model.ask(goal);
+        let mut observed = model.observed();
+        let learner = observed.membership.as_mut().unwrap().pop().unwrap();
+        assert!(!was_removed(&model.status, observed.membership.as_ref().unwrap(), learner.id, None));
+        observed.source.forgotten = Some(vec![0]);
+        let why = why_waits(&model.instance, &model.status, &observed, at(100));
+        assert!(why.contains("no longer lists"), "{why}");
+    }
+}
+
+#[test]
+fn withdrawal_is_recorded_before_the_member_is_removed() {
+    let mut model = joined(1, 1);
+    model.ask(Goal::Abort);
+    model.step();
+    let Step::Act(Action::Migrate(MigrationStep::Withdraw { id, .. })) = model.step() else { panic!("no withdrawal") };
+    assert!(was_removed(&model.status, &[], id, None));
 }

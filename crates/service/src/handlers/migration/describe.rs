@@ -104,6 +104,9 @@ fn of_hosted(instance: &Instance, record: &MemberRecord) -> EtcdMigrationMember 
 /// Each step in English and in Chinese.
 fn next_steps(state: State, instance: &Instance, status: &Status, progress: &MigrationStatus) -> Vec<[String; 2]> {
     let id = &instance.id;
+    if status.has_lost_history() && instance.spec.requests.migration.is_some() {
+        return after_loss(state, instance, status);
+    }
     let mut steps = Vec::new();
     if state == State::Ready {
         let endpoint = endpoint(instance, status).unwrap_or_default();
@@ -158,5 +161,47 @@ fn next_steps(state: State, instance: &Instance, status: &Status, progress: &Mig
             format!("若源集群的成员列表中仍有托管成员 {member:x}，请执行 `etcdctl member remove {member:x}`。"),
         ]);
     }
+    steps
+}
+
+/// The owner's choices after the source has lost data.
+fn after_loss(state: State, instance: &Instance, status: &Status) -> Vec<[String; 2]> {
+    let id = &instance.id;
+    let mut steps = Vec::new();
+    if status.can_continue_hosted() {
+        if state != State::Finishing {
+            steps.push([
+                format!(
+                    "To continue with the hosted members' data, run `cetcd migrate finish {id} --force --no-wait`."
+                ),
+                format!("如需以托管成员的数据继续，请执行 `cetcd migrate finish {id} --force --no-wait`。"),
+            ]);
+        }
+        steps.push([
+            format!("If the finish has no quorum, stop the source's members and run `cetcd recover {id}`."),
+            format!("若完成迁移时不满足法定人数，请停止源集群的成员，再执行 `cetcd recover {id}`。"),
+        ]);
+    }
+    if let Some(MemberRecord { ordinal, .. }) = status.members.iter().find(|record| record.identity.is_some()) {
+        let [place, place_zh] = if instance.spec.hosting.kubernetes().is_some() {
+            let pod = id.member_name(*ordinal);
+            [format!("a copy of the data directory in the pod {pod}"), format!("Pod {pod} 中数据目录的副本")]
+        } else {
+            let path = format!("members/{id}/{ordinal}/data");
+            [format!("{path} in the server's data directory"), format!("服务器数据目录下的 {path}")]
+        };
+        steps.push([
+            format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd snapshot import` with {place}."),
+            format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd snapshot import` 导入：{place_zh}。"),
+        ]);
+    }
+    steps.push([
+        format!("If the source has its original data directories back, run `cetcd attach {id} --update --accept-new-cluster` with its credentials."),
+        format!("若源集群已找回原来的数据目录，请带上凭证执行 `cetcd attach {id} --update --accept-new-cluster`。"),
+    ]);
+    steps.push([
+        format!("To keep the source as it is now and delete the hosted members' data, run `cetcd migrate abort {id} --force`."),
+        format!("如需保留源集群的现状并删除托管成员的数据，请执行 `cetcd migrate abort {id} --force`。"),
+    ]);
     steps
 }

@@ -61,12 +61,17 @@ impl Handler<AbortEtcdMigration> for Service {
             let Some(migration) = &mut instance.spec.requests.migration else {
                 return self.require_ended(id, Stage::Aborted);
             };
+            // A finish cannot continue from a learner alone.
+            let can_undo_finish =
+                request.force == Some(true) && self.view.status(id).is_some_and(|status| status.has_lost_history());
             migration.goal = match migration.goal {
-                Goal::Finish => return Err(too_late(id)),
+                Goal::Finish if !can_undo_finish => return Err(too_late(id)),
                 Goal::Join | Goal::Abort if request.force != Some(true) => Goal::Abort,
                 // The hosted members may have the last copy of the data.
-                Goal::Join | Goal::Abort if instance.spec.meta.deletion_protection => return Err(protected(id)),
-                Goal::Join | Goal::Abort | Goal::Abandon => Goal::Abandon,
+                Goal::Join | Goal::Abort | Goal::Finish if instance.spec.meta.deletion_protection => {
+                    return Err(protected(id));
+                }
+                Goal::Join | Goal::Abort | Goal::Finish | Goal::Abandon => Goal::Abandon,
             };
             Ok(())
         };

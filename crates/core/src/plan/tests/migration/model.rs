@@ -203,6 +203,7 @@ impl Model {
             serving: up.iter().map(|&id| SourceContact { url: client_url(id), id, leads: self.leader == id }).collect(),
             error: (!down.is_empty()).then(|| "timed out".to_owned()),
             down,
+            ..ObservedSource::default()
         }
     }
 
@@ -234,7 +235,7 @@ impl Model {
         for record in &mut next.members {
             record.identity = membership::learned(&self.status, &observed, record);
         }
-        migration::note(&mut next, &inputs);
+        migration::note(&mut next, &inputs, &step);
         self.status = next;
         if let Step::Act(action) = &step {
             let (before, had_quorum) = (self.key(), self.has_quorum());

@@ -1,0 +1,99 @@
+//! Checks that the source of a migration still shares its history with the hosted members.
+
+use cetcd_cluster::Target;
+use cetcd_core::{
+    Instance, Status,
+    backup::Snapshot,
+    external::history::History,
+    migration::{Goal, Migration, ObservedSource, was_removed},
+    observed::{Health, ObservedMember, Peer, Process},
+};
+use cetcd_store::records;
+
+use crate::{Result, World, external::revision};
+
+/// Both sides of a migration.
+pub(super) struct Sides<'a> {
+    pub world: &'a World,
+    pub instance: &'a Instance,
+    pub status: &'a Status,
+    pub members: &'a [ObservedMember],
+    /// The source's members that serve.
+    pub source: &'a [Target],
+}
+
+impl Sides<'_> {
+    /// Adds the result to `seen` and `history`. Returns whether the source's earlier responses can be trusted.
+    pub async fn compare(&self, seen: &mut ObservedSource, history: &mut History) -> Result<bool> {
+        let Self { world, instance, status, members, source } = *self;
+        let Some(migration) = Migration::with_source(instance, status) else { return Ok(true) };
+        let snapshots = records::snapshots(world.store.as_ref(), &instance.id).await?;
+        let snapshots: Vec<&Snapshot> = snapshots.iter().map(|record| &record.value).collect();
+        *history = status.history.resumed(history, instance, &snapshots, world.clock.now());
+        if !source.is_empty() {
+            seen.forgotten = self.forgotten(history).await;
+        }
+        let revision =
+            revision::read(world.reader.as_ref(), migration.source.cluster_id, source, history.highest).await;
+        if let Some(revision) = revision {
+            history.saw(revision, instance, &snapshots);
+        }
+        seen.history = Some(history.clone());
+
+        if instance.spec.requests.deleting || !migration.goal.distrusts_source(members) {
+            return Ok(true);
+        }
+        if seen.loss(status).is_empty() {
+            return Ok(seen.forgotten.is_some() && revision.is_some());
+        }
+        let known = status.migration.iter().flat_map(|progress| &progress.source);
+        seen.down = known.filter(|member| !member.removed).map(|member| member.id).collect();
+        seen.serving.clear();
+        seen.reaches.clear();
+        Ok(false)
+    }
+
+    /// Reads the data of the hosted members that the source does not list, and raises `history` to their revisions.
+    /// Returns those that were never removed, or `None` if that is unknown.
+    async fn forgotten(&self, history: &mut History) -> Option<Vec<u32>> {
+        let Self { world, instance, status, members, source } = *self;
+        let listed: Vec<Peer> = world.reader.members(source).await.ok()?.into_iter().map(super::peer).collect();
+        let is_listed = |id: u64| listed.iter().any(|peer| peer.id == id);
+        let mut forgotten = Vec::new();
+        for member in members {
+            let recorded = status.member(member.ordinal).and_then(|record| Some(record.identity?.member_id));
+            if member.data.is_absent() || recorded.is_some_and(is_listed) {
+                continue;
+            }
+            let data = match world.members.examine(&instance.id, member.ordinal).await {
+                Ok(data) => Some(data),
+                // Waiting for data that cannot be read would block the member's replacement.
+                Err(_) if matches!(member.process, Process::Unknown | Process::Exited { quick_exits: 2.., .. }) => None,
+                Err(_) => return None,
+            };
+            history.highest = history.highest.max(data.as_ref().map_or(0, |data| data.revision));
+            let id = data.as_ref().map(|data| data.member_id).or(recorded);
+            if id.is_some_and(|id| !is_listed(id) && !was_removed(status, &listed, id, data.as_ref())) {
+                forgotten.push(member.ordinal);
+            }
+        }
+        Some(forgotten)
+    }
+}
+
+/// A learner passes health checks without a quorum. During a finish, that must not hide the loss from a recovery.
+pub(super) fn discount_learners(
+    instance: &Instance,
+    status: &Status,
+    seen: &ObservedSource,
+    members: &mut [ObservedMember],
+) {
+    let finishes = Migration::with_source(instance, status).is_some_and(|open| open.goal == Goal::Finish);
+    let has_quorum =
+        !seen.serving.is_empty() || members.iter().filter_map(ObservedMember::serving).any(|own| !own.learner);
+    if finishes && !has_quorum && status.can_continue_hosted() {
+        for member in members.iter_mut().filter(|member| member.serving().is_some()) {
+            member.health = Health::NotServing("it is a learner, and no voting member serves".to_owned());
+        }
+    }
+}
