@@ -109,3 +109,31 @@ def test_manually_removed_learner_joins_again(tmp_path, version):
         source.etcdctl("member", "remove", removed)
         until("another learner has joined", lambda: learners() - {removed}, 60)
         assert "HistoryKept" not in problems(api, instance)
+
+
+def test_forced_abort_leaves_a_reachable_source_its_quorum(tmp_path, version):
+    with migrating(tmp_path, version, 3) as (source, server, api, instance):
+        source.kill(2)
+        cetcd(server, "migrate", "abort", "prod", "--force")
+        put(source, "afterwards")
+        assert len(source.state()[1]) == 3 and not migration(api, instance)["NextSteps"]
+
+
+@pytest.mark.variant
+def test_forced_abort_ends_without_the_source(tmp_path, version):
+    with migrating(tmp_path, version, 1) as (source, server, _, _):
+        kill_all(source)
+        cetcd(server, "migrate", "abort", "prod", "--force")
+        assert "etcdctl member remove" in cetcd(server, "migrate", "status", "prod")
+
+
+@pytest.mark.variant
+def test_deletion_during_a_stuck_finish_spares_the_source(tmp_path, version):
+    with migrating(tmp_path, version, 2) as (source, server, _, _):
+        kill_all(source)
+        cetcd(server, "migrate", "finish", "prod", "--force", "--no-wait")
+        assert "--discard-data" in cetcd(server, "delete", "prod", code=3)
+        cetcd(server, "pause", "prod")
+        start_all(source)
+        cetcd(server, "delete", "prod", "--discard-data")
+        assert len(source.state()[1]) == 2

@@ -6,6 +6,7 @@ import { Confirm } from '../ui/Confirm'
 import { Alert } from '../ui/Notice'
 import { Checkbox } from '../ui/td'
 import { isExternal } from './external/external'
+import { useOpenMigration } from './external/useMigration'
 
 interface Props {
   instance: Etcd
@@ -22,6 +23,7 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
   // The deletion reads the final backup, and can find a fault that the health does not show yet.
   const [wasRefused, setWasRefused] = useState(false)
   const lacksBackup = health?.Hibernation === 'hibernated' && (!health.FinalBackupComplete || wasRefused)
+  const isFinishing = useOpenMigration(instance) === 'finishing'
   const [discards, setDiscards] = useState(false)
   if (instance.DeletionProtection) {
     return (
@@ -54,9 +56,9 @@ export function DeleteInstance({ instance, onClose, onDeleted }: Props) {
       }}
     >
       <Alert theme="warning" message={detaches ? t('external.detachHint') : t('delete.lost', { id, members: instance.Members?.length ?? 0 })} />
-      {lacksBackup && (
+      {(lacksBackup || isFinishing) && (
         <Checkbox checked={discards} onChange={setDiscards}>
-          {t('delete.discard')}
+          {t(isFinishing ? 'migration.discard' : 'delete.discard')}
         </Checkbox>
       )}
     </Confirm>

@@ -52,7 +52,8 @@ pub struct Delete {
     /// Turn off deletion protection first
     #[arg(long)]
     unprotect: bool,
-    /// Delete a hibernated instance even if its final backup is missing or lacks the last writes
+    /// Delete a hibernated instance even if its final backup is missing or lacks the last writes, or an instance whose
+    /// migration is still finishing
     #[arg(long)]
     discard_data: bool,
     /// Return as soon as the request is accepted

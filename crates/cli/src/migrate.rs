@@ -47,7 +47,7 @@ pub enum Migrate {
     Abort {
         /// Name or ID of the instance
         id: String,
-        /// Delete the hosted members without contacting the source. They stay in its member list
+        /// Delete the hosted members even if the source has lost data or is unreachable. An unreachable source keeps them in its member list
         #[arg(long)]
         force: bool,
         #[command(flatten)]

@@ -73,7 +73,7 @@ impl Grants {
 
     /// Returns the handle for the instance's migration, or `None` if it has no source to change.
     pub fn for_migration(&self, instance: &Instance, status: &Status) -> Option<Migrator> {
-        let migration = Migration::with_source(instance, status).filter(|open| open.goal != Goal::Abandon)?;
+        let migration = Migration::with_source(instance, status)?;
         let source = migration.progress(status)?.source.iter().map(|member| member.id);
         Some(Migrator {
             cluster: Attached { admin: Arc::clone(&self.0), cluster_id: migration.source.cluster_id },

@@ -6,6 +6,7 @@ mod split;
 
 use std::net::{IpAddr, SocketAddr};
 
+use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
 pub use self::{census::Census, split::was_removed};
@@ -45,7 +46,7 @@ pub enum Goal {
     Finish,
     /// The hosted members are removed.
     Abort,
-    /// The hosted members are deleted without being removed from the source's member list.
+    /// The hosted members are removed if that is possible, and deleted in any case.
     Abandon,
 }
 
@@ -68,6 +69,9 @@ pub struct MigrationStatus {
     /// The ordinals of the hosted members with data that the source neither lists nor is known to have removed.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub forgotten: Vec<u32>,
+    /// Since when a forced abort or a deletion cannot remove the next hosted member from the cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub blocked_since: Option<Timestamp>,
 }
 
 /// The progress of a migration.
@@ -314,6 +318,7 @@ pub fn begun(instance: &Instance, status: &Status) -> Option<Status> {
         abandoned: Vec::new(),
         withdrawn: Vec::new(),
         forgotten: Vec::new(),
+        blocked_since: None,
     };
     Some(Status {
         cluster_id: Some(migration.source.cluster_id),
@@ -352,6 +357,9 @@ pub fn note(next: &mut Status, inputs: &Inputs<'_>, step: &Step) {
         |own: u64| matches!(step, Step::Act(Action::Migrate(MigrationStep::Withdraw { id, .. })) if *id == own);
     progress.withdrawn = hosted.filter(|id| is_next(*id) || progress.withdrawn.contains(id)).collect();
     let census = Census::of(inputs);
+    let is_forced = migration.goal == Goal::Abandon || instance.spec.requests.deleting;
+    let is_blocked = is_forced && !census.as_ref().is_some_and(Census::can_withdraw);
+    progress.blocked_since = is_blocked.then(|| progress.blocked_since.map_or(now, |since| since.min(now)));
     let learner_matches = census.as_ref().and_then(Census::learner).is_none_or(|(_, peer)| {
         let order = crate::divergence::of_learner(inputs.status, inputs.observed, peer.id);
         order.map_or(progress.stage == Stage::Ready, std::cmp::Ordering::is_eq)

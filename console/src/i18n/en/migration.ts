@@ -3,7 +3,7 @@
 export const migration = {
   'migration.abort': 'Abort migration',
   'migration.abortForce':
-    'Force: delete the hosted members without contacting the source. They stay in its member list.',
+    'Force: delete the hosted members even if the source has lost data or is unreachable. An unreachable source keeps them in its member list.',
   'migration.abortHint':
     'The hosted members, their endpoint and their certificates are deleted. The source keeps every write. Move all clients back to the source first.',
   'migration.abortValue': 'Removes the hosted members and leaves the source as it was',
@@ -13,6 +13,7 @@ export const migration = {
   'migration.check': 'Run preflight check',
   'migration.checked': 'The preflight check passed.',
   'migration.clientCa': 'Also use this CA for clients, so that their certificates stay valid',
+  'migration.discard': 'Delete although the migration has not finished. An unreachable source can lose its quorum.',
   'migration.finish': 'Finish migration',
   'migration.finishForce':
     'Force: finish even if the migration is not ready, such as when a member of the source is lost.',

@@ -4,7 +4,8 @@ import type { migration as en } from '../en/migration'
 
 export const migration: Record<keyof typeof en, string> = {
   'migration.abort': '中止迁移',
-  'migration.abortForce': '强制中止：不联系源集群，直接删除托管成员。它们会留在源集群的成员列表中。',
+  'migration.abortForce':
+    '强制中止：即使源集群丢失了数据或无法连接，也删除托管成员。无法连接时，它们会留在源集群的成员列表中。',
   'migration.abortHint': '托管成员及其入口和证书将被删除，源集群保留全部写入。请先把所有客户端切回源集群。',
   'migration.abortValue': '移除托管成员，源集群保持原样',
   'migration.aborted': '已中止',
@@ -13,6 +14,7 @@ export const migration: Record<keyof typeof en, string> = {
   'migration.check': '运行预检',
   'migration.checked': '预检已通过。',
   'migration.clientCa': '客户端也使用此 CA，使现有客户端证书继续有效',
+  'migration.discard': '迁移尚未完成，仍然删除。无法连接的源集群可能因此失去法定人数。',
   'migration.finish': '完成迁移',
   'migration.finishForce': '强制完成：即使迁移尚未就绪也继续，例如源集群有成员已丢失。',
   'migration.finishHint': '源集群的成员将被移出集群，仍在使用它们的客户端会断开连接。此操作无法撤销。',

@@ -155,6 +155,7 @@ action! {
             /// Whether to delete a hibernated instance whose final backup is missing, damaged or lacks the last writes.
             /// Default: false, which reads the backup from storage first. If that takes long, the request fails with
             /// `ResourceUnavailable` and can be repeated.
+            /// An instance whose migration is still finishing also needs this, because the source can lose its quorum.
             "DiscardData" discard_data: Option<bool> => example("false");
         }
         response: DeleteEtcdInstanceResponse {}

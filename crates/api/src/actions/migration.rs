@@ -100,8 +100,9 @@ action! {
         request: AbortEtcdMigrationRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
-            /// Whether to delete the hosted members without contacting the source. They stay in its member list until you
-            /// remove them. If the source is lost, its data is then only in the backups. Default: false.
+            /// Whether to delete the hosted members even if the source has lost data or is unreachable. An unreachable source
+            /// lists them until you remove them. If the source is lost, its data is then only in the backups.
+            /// Default: false.
             "Force" force: Option<bool> => example("false");
         }
         response: AbortEtcdMigrationResponse {}

@@ -6,6 +6,7 @@ use cetcd_cluster::Target;
 use cetcd_core::{
     Instance, Status,
     certificates::OnDisk,
+    migration::Migration,
     observed::{Health, ObservedMember, Process, Serving},
     presence::{Doubt, Presence},
 };
@@ -41,9 +42,10 @@ pub(super) async fn observe(
     };
     // Clients are sent to it for as long as its answer is waited for.
     let is_cut_off = view.is_some() && process == Process::Unknown;
+    let is_dismantled = instance.spec.requests.deleting && Migration::with_source(instance, status).is_none();
     let health = match status.member(ordinal) {
         // A member of an instance that is deleted or asleep is not asked: its answer would change nothing.
-        Some(record) if process.may_run() && !status.is_asleep() && !instance.spec.requests.deleting => {
+        Some(record) if process.may_run() && !status.is_asleep() && !is_dismantled => {
             match target(instance, record.client, certificates.as_deref()) {
                 Some(target) => match probe(world, &target, is_electing || is_cut_off).await {
                     Ok(serving) => Health::Serving(serving),

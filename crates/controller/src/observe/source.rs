@@ -3,7 +3,7 @@
 use cetcd_cluster::{Target, external::has_reached};
 use cetcd_core::{
     Instance, Status,
-    migration::{Goal, Migration, MigrationStatus, ObservedSource, SourceContact},
+    migration::{Migration, MigrationStatus, ObservedSource, SourceContact},
     observed::{ObservedMember, Serving},
 };
 use futures::future::join_all;
@@ -18,8 +18,7 @@ pub(super) async fn observe(
     members: &[ObservedMember],
 ) -> (ObservedSource, Vec<Target>) {
     let (mut seen, mut through) = (ObservedSource::default(), Vec::new());
-    let is_needed = |open: &&Migration| open.goal != Goal::Abandon && !instance.spec.requests.deleting;
-    let Some(migration) = Migration::with_source(instance, status).filter(is_needed) else { return (seen, through) };
+    let Some(migration) = Migration::with_source(instance, status) else { return (seen, through) };
     let Some(progress) = migration.progress(status) else { return (seen, through) };
     let clusters = world.clusters();
     let cluster = match clusters.targets.external(instance).await {

@@ -3,7 +3,7 @@
 use crate::{
     membership,
     observed::{ObservedMember, Peer},
-    plan::Inputs,
+    plan::{Inputs, serves},
     quorum::quorum,
     status::MemberRecord,
 };
@@ -104,6 +104,21 @@ impl<'a> Census<'a> {
     pub fn survives_removal(&self, peer: &Peer) -> bool {
         let (up, voters) = self.votes();
         peer.learner || !self.is_up(peer) || up > quorum(voters.saturating_sub(1))
+    }
+
+    /// The hosted member that an abort removes next: those without a working vote first, and the leader last.
+    pub fn next_to_withdraw(&self) -> Option<(&'a MemberRecord, &'a Peer)> {
+        self.hosted.iter().copied().min_by_key(|(record, peer)| {
+            let member = self.inputs.observed.member(record.ordinal);
+            let is_serving = member.zip(self.inputs.status.cluster_id).is_some_and(|(member, id)| serves(member, id));
+            (!peer.learner && is_serving, member.is_some_and(ObservedMember::leads))
+        })
+    }
+
+    /// Whether the source serves and can spare the next hosted member. Also true if none is left.
+    pub fn can_withdraw(&self) -> bool {
+        let source_serves = !self.inputs.observed.source.serving.is_empty();
+        self.next_to_withdraw().is_none_or(|(_, peer)| source_serves && self.survives_removal(peer))
     }
 
     /// Whether every member that can join before the finish has joined, and both sides are healthy.

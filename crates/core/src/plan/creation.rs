@@ -1,13 +1,15 @@
 //! The beginning and the end of an instance: up to the moment when its cluster has an ID, and its deletion.
 
 use super::{
-    Action, Fact, Inputs, Observed, ObservedMember, Plan, Process, certificates, internet, restart, unresponsive,
+    Action, Fact, Inputs, Observed, ObservedMember, Plan, Process, certificates, internet, migration, restart,
+    unresponsive,
 };
 use crate::{Instance, Status, membership::founded_cluster, slots::slots, status::Lack};
 
 /// Nothing that serves a client or runs may be left when its data goes, and nothing at all when the records go.
 pub(super) fn delete(inputs: &Inputs<'_>) -> Option<Plan> {
-    inputs.instance.spec.requests.deleting.then(|| dismantle(inputs.observed).because(Fact::IsDeleted))
+    let next = || dismantle(inputs.observed).because(Fact::IsDeleted);
+    inputs.instance.spec.requests.deleting.then(|| migration::leave(inputs, Fact::IsDeleted).unwrap_or_else(next))
 }
 
 /// The next step that removes the endpoint and the members, or [`Action::Forget`] once nothing is left.

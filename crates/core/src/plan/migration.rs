@@ -4,8 +4,8 @@
 //! called from here.
 
 use super::{
-    Action, Fact, Inputs, MemberRecord, ObservedMember, Peer, Plan, Process, Reason, Step, certificates, corrupt,
-    creation, diverged, internet, membership, recovery, restart, serves, serving_clients, unresponsive,
+    Action, Fact, Inputs, MemberRecord, ObservedMember, Peer, Plan, Process, Reason, SignedDuration, Step,
+    certificates, corrupt, creation, diverged, internet, membership, recovery, restart, serving_clients, unresponsive,
 };
 use crate::{
     certificates::OnDisk,
@@ -13,6 +13,10 @@ use crate::{
     membership::is_doubtful_voter,
     migration::{Census, Goal, Migration, MigrationStep, health::why_source_is_down},
 };
+
+/// How long a forced abort or a deletion waits for a quorum that can remove the hosted members. It covers an election and
+/// the restart of a member.
+const FORCE_AFTER: SignedDuration = SignedDuration::from_secs(15);
 
 fn step(step: MigrationStep, because: impl Into<Reason>) -> Plan {
     Action::Migrate(step).because(because)
@@ -269,6 +273,11 @@ pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
     if census.as_ref().is_some_and(|census| census.source_voters() == 0) {
         return Some(source_is_gone(inputs));
     }
+    if goal == Goal::Abandon
+        && let Some(plan) = leave(inputs, Fact::MigrationIsAborted)
+    {
+        return Some(plan);
+    }
     if goal == Goal::Abandon || inputs.status.members.is_empty() {
         let action = match creation::dismantle(inputs.observed) {
             Action::Forget => Action::Migrate(MigrationStep::Revert),
@@ -288,12 +297,7 @@ pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
     if inputs.observed.endpoint.routed {
         return Some(Action::RemoveEndpoint.because(Fact::MigrationIsAborted));
     }
-    let order = |(record, peer): &(&MemberRecord, &Peer)| {
-        let member = inputs.observed.member(record.ordinal);
-        let votes = !peer.learner && member.is_some_and(|member| serves(member, inputs.cluster_id()));
-        (votes, member.is_some_and(ObservedMember::leads))
-    };
-    let next = match census.hosted.iter().copied().min_by_key(order) {
+    let next = match census.next_to_withdraw() {
         Some((record, peer)) => withdraw(inputs, &census, record, peer, Fact::MigrationIsAborted.into())
             .ok_or_else(|| Reason::from(Fact::RemovalCostsQuorum)),
         None => inputs
@@ -302,6 +306,28 @@ pub(super) fn abort(inputs: &Inputs<'_>) -> Option<Plan> {
             .ok_or_else(|| Reason::from(Fact::AwaitsHostedMembers)),
     };
     Some(next.unwrap_or_else(blocked))
+}
+
+/// Removes the hosted members from the cluster before they are deleted by force, because they would count against the
+/// source's quorum. Returns `None` once that is done or has been impossible for [`FORCE_AFTER`].
+pub(super) fn leave(inputs: &Inputs<'_>, because: Fact) -> Option<Plan> {
+    let progress = Migration::with_source(inputs.instance, inputs.status)?.progress(inputs.status)?;
+    let census = Census::of(inputs);
+    if inputs.status.members.is_empty() || census.as_ref().is_some_and(|census| census.source_voters() == 0) {
+        return None;
+    }
+    if inputs.observed.endpoint.routed {
+        return Some(Action::RemoveEndpoint.because(because));
+    }
+    let Some(census) = census.filter(Census::can_withdraw) else {
+        let until = progress.blocked_since.unwrap_or(inputs.now).checked_add(FORCE_AFTER).ok()?;
+        let waiting = || Plan::wait(Some(until), Reason::from(because).and(Fact::AwaitsSource));
+        return (inputs.now < until).then(|| restart::dead_members(inputs).unwrap_or_else(waiting));
+    };
+    match census.next_to_withdraw() {
+        Some((record, peer)) => withdraw(inputs, &census, record, peer, because.into()),
+        None => inputs.members().find_map(|(record, member)| membership::outside(inputs, record, member, false)),
+    }
 }
 
 /// Moves the members to their own peer URLs, and ends the migration. Every member serves when this is asked.

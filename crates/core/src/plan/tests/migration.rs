@@ -177,3 +177,25 @@ fn withdrawal_is_recorded_before_the_member_is_removed() {
     let Step::Act(Action::Migrate(MigrationStep::Withdraw { id, .. })) = model.step() else { panic!("no withdrawal") };
     assert!(was_removed(&model.status, &[], id, None));
 }
+
+#[test]
+fn forced_abort_removes_the_members_from_a_reachable_source() {
+    for (link, left) in [(Link::Up, (0, 0)), (Link::Down, (2, 1))] {
+        let mut model = joined(3, 3);
+        (model.link, model.source_down) = (link, Some(3));
+        model.ask(Goal::Abandon);
+        assert_eq!(arrive(model, &mut HashSet::new()).unwrap().hosted_roles(), left, "{link:?}");
+    }
+}
+
+#[test]
+fn deletion_in_the_tie_gives_the_source_its_quorum_back() {
+    let mut model = joined(1, 1);
+    model.ask(Goal::Finish);
+    model.step();
+    assert_eq!(model.hosted_roles(), (1, 0));
+    model.instance.spec.requests.deleting = true;
+    assert_eq!(model.step(), Step::Act(Action::RemoveEndpoint));
+    model.step();
+    assert_eq!(model.hosted_roles(), (0, 0));
+}

@@ -6,6 +6,7 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, Task,
+    migration::Migration,
     reason::Fact,
     task::{TaskKind, TaskState},
 };
@@ -44,6 +45,10 @@ impl Handler<DeleteEtcdInstance> for Service {
                 return Err(protected(&current.value));
             }
             if request.discard_data != Some(true) {
+                let status = self.view.status(&current.value.id).unwrap_or_default();
+                if Migration::with_source(&current.value, &status).is_some() {
+                    return Err(shared_with_source(&current.value));
+                }
                 self.require_final_backup(&current.value).await?;
             }
             let mut instance = current.value.clone();
@@ -89,6 +94,19 @@ impl Service {
         let tasks = range.entries.iter().map(records::decode::<Task>).collect::<Result<Vec<_>, _>>().map_err(failed)?;
         Ok(tasks.into_iter().filter(|task| task.value.state == TaskState::Process).collect())
     }
+}
+
+fn shared_with_source(instance: &Instance) -> Error {
+    let id = &instance.id;
+    Error::new(
+        Code::OperationDenied,
+        format!(
+            "The migration of the instance `{id}` has not finished, and the source may need the hosted members for its quorum. `cetcd migrate status {id}` shows how to continue. To delete the instance anyway, run `cetcd delete {id} --discard-data` (DiscardData). If the source is unreachable then, it may have to be restarted with `--force-new-cluster`."
+        ),
+        format!(
+            "实例 `{id}` 的迁移尚未完成，源集群可能需要托管成员才能满足法定人数。可用 `cetcd migrate status {id}` 查看如何继续。如仍要删除，请执行 `cetcd delete {id} --discard-data`（DiscardData）。若届时无法连接源集群，之后可能需要用 `--force-new-cluster` 重启它。"
+        ),
+    )
 }
 
 fn protected(instance: &Instance) -> Error {

@@ -117,7 +117,8 @@ impl Model {
         let peers: Vec<_> = self.peers.iter().map(|peer| (peer.id, peer.learner, peer.started)).collect();
         let records: Vec<_> = self.status.members.iter().map(|record| (record.ordinal, record.identity)).collect();
         let progress = self.status.migration.as_ref().map(|progress| (progress.stage, &progress.reached));
-        let faults = (self.link, self.source_down, self.faults_left);
+        let faults =
+            (self.link, self.source_down, self.faults_left, self.status.migration.as_ref().unwrap().blocked_since);
         format!("{:?}", (self.goal(), faults, peers, &self.hosted, self.leader, records, progress, &self.backends))
     }
 
@@ -127,6 +128,11 @@ impl Model {
 
     fn goal(&self) -> Goal {
         self.migration().goal
+    }
+
+    /// Whether a forced abort cannot remove the hosted members from the cluster.
+    fn is_blocked(&self) -> bool {
+        self.status.migration.as_ref().unwrap().blocked_since.is_some()
     }
 
     pub fn ask(&mut self, goal: Goal) {
@@ -192,9 +198,6 @@ impl Model {
     }
 
     fn observe_source(&self) -> ObservedSource {
-        if self.goal() == Goal::Abandon {
-            return ObservedSource::default();
-        }
         let (up, down): (Vec<u64>, Vec<u64>) =
             self.voters().filter(|id| is_source(*id)).partition(|id| self.link != Link::Down && self.serves(*id));
         let is_reached = |peer: &&Peer| peer.learner && self.is_up(peer.id) && self.link == Link::Up && !up.is_empty();
@@ -236,13 +239,19 @@ impl Model {
             record.identity = membership::learned(&self.status, &observed, record);
         }
         migration::note(&mut next, &inputs, &step);
+        // A wait lasts until its timeout.
+        if let Some(since) = &mut next.migration.as_mut().unwrap().blocked_since
+            && matches!(step, Step::Wait { .. })
+        {
+            *since = at(0);
+        }
         self.status = next;
         if let Step::Act(action) = &step {
             let (before, had_quorum) = (self.key(), self.has_quorum());
             assert!(self.migration().allows(action), "{action:?} is not allowed in {before}");
             self.act(action);
             self.elect();
-            let is_forced = self.goal() == Goal::Abandon;
+            let is_forced = self.is_blocked();
             assert!(is_forced || !had_quorum || self.has_quorum(), "{action:?} costs the quorum in {before}");
             if self.goal() != Goal::Finish {
                 let source = self.voters().filter(|id| is_source(*id)).count();
@@ -259,7 +268,7 @@ impl Model {
     }
 
     fn require_unlisted(&self, ordinal: u32) {
-        let is_unlisted = self.goal() == Goal::Abandon || self.entry_of(ordinal).is_none();
+        let is_unlisted = self.is_blocked() || self.entry_of(ordinal).is_none();
         assert!(is_unlisted, "member {ordinal} is still in the cluster in {}", self.key());
     }
 
@@ -353,7 +362,9 @@ impl Model {
             Goal::Join => !self.has_ended && self.hosted_roles() != (0, 0),
             Goal::Finish => self.has_ended && source == 0 && self.has_quorum(),
             Goal::Abort => self.has_ended && self.peers.len() == source && self.hosted.is_empty(),
-            Goal::Abandon => self.has_ended && self.hosted.is_empty(),
+            Goal::Abandon => {
+                self.has_ended && (self.peers.len() == source || self.is_blocked()) && self.hosted.is_empty()
+            }
         };
         assert!(is_right, "wrong end: {}", self.key());
     }
