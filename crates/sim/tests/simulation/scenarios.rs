@@ -6,6 +6,13 @@ use cetcd_sim::{
 };
 
 #[test]
+fn nothing_goes_wrong_in_fifty_scenarios() {
+    let all = scenario::run_all(0..50, Options::default()).unwrap_or_else(|failure| panic!("{failure}"));
+    assert_eq!(all.scenarios, 50);
+}
+
+#[test]
+#[ignore = "second tier"]
 fn nothing_goes_wrong_in_a_thousand_scenarios() {
     // `make sim` runs a hundred thousand.
     match scenario::run_all(0..1000, Options::default()) {
