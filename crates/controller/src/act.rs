@@ -157,6 +157,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
             Err(Error::WrongExecutor { action: action.name() })
         }
         Action::CommitRestore => staging::commit(world, subject).await,
+        Action::FailRestore { reason } => restore::fail(world, subject, reason).await,
         Action::DiscardRestore => staging::discard(world, subject).await,
         Action::RestoreMembers { ordinals } => staging::swap(world, subject, ordinals).await,
         Action::LatchRestored { cluster_id } => restore::latch(world, subject, *cluster_id).await,

@@ -58,7 +58,7 @@ pub enum Reconciled {
     Gone,
 }
 
-/// Whether a restore waits for quorum to take its safety backup. That wait has no limit and may need the owner.
+/// Whether a restore waits for quorum to take its safety backup. That wait can take minutes and may need the owner.
 pub(crate) fn is_restore_blocked(instance: &Instance, status: &Status) -> bool {
     status.quorum.loss().is_some() && cetcd_core::plan::restore::awaits_backup(instance, status)
 }

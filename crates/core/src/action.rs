@@ -202,6 +202,11 @@ pub enum Action {
     CommitRestore,
     /// Remove the files of a cancelled restore and release its snapshot.
     DiscardRestore,
+    /// Fail a restore that has replaced no data, remove its files and release its snapshot.
+    FailRestore {
+        /// Why.
+        reason: Reason,
+    },
     /// Swap in the staged data of those stopped members. Their old data is kept.
     RestoreMembers {
         /// Members that do not have the restored data yet.
@@ -360,6 +365,7 @@ impl Action {
             Self::StageRestore { .. } => "stage_restore",
             Self::CommitRestore => "commit_restore",
             Self::DiscardRestore => "discard_restore",
+            Self::FailRestore { .. } => "fail_restore",
             Self::RestoreMembers { .. } => "restore_members",
             Self::LatchRestored { .. } => "latch_restored",
             Self::CheckRestored => "check_restored",

@@ -144,7 +144,12 @@ impl Situation<'_> {
             let is_hopeless = facts.any(|fact| matches!(fact, Fact::SurvivorLostItsData { .. }));
             return Some(if is_hopeless { self.without_data() } else { NextStep::Wait });
         };
-        if !loss.survivors.is_empty() {
+        // A forced recovery cannot start from damaged files.
+        let is_damaged = |member: u32| {
+            let mut facts = status.conditions.iter().flat_map(|condition| condition.reason.facts());
+            facts.any(|fact| matches!(fact, Fact::EndsOverItsData { ordinal, .. } if *ordinal == member))
+        };
+        if !loss.survivors.iter().all(|survivor| is_damaged(survivor.ordinal)) {
             let is_requested = instance.spec.requests.recovery_asked > status.observed_generation;
             return loss.is_recoverable().then_some(if is_requested { NextStep::Wait } else { NextStep::Recover });
         }

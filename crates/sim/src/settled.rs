@@ -147,9 +147,9 @@ impl State {
             match task.kind {
                 TaskKind::UpgradeInstance | TaskKind::CreateSnapshot => true,
                 _ if facts.clone().any(is_replaced) => true,
-                TaskKind::RestoreRemoteSnapshot => {
-                    facts.any(|fact| matches!(fact, Fact::RestoreRefused { .. } | Fact::Cancelled))
-                }
+                TaskKind::RestoreRemoteSnapshot => facts.any(|fact| {
+                    matches!(fact, Fact::RestoreRefused { .. } | Fact::SafetyBackupImpossible | Fact::Cancelled)
+                }),
                 _ => facts.any(|fact| matches!(fact, Fact::Cancelled | Fact::NoRoomToDefragment { .. })),
             }
         };

@@ -9,7 +9,7 @@ use cetcd_core::{
     instance::Restore,
     plan::restore::{left_behind, next_try, serving_restored},
     reason::{Fact, Reason},
-    status::{Preparation, Replaced, RestoreState, Restored, Restoring, Status},
+    status::{Halt, Preparation, Replaced, RestoreState, Restored, Restoring, Status},
     task::TaskKind,
 };
 use cetcd_store::{
@@ -203,6 +203,37 @@ pub(super) async fn refuse(world: &World, subject: &Subject<'_>, restore: &Resto
     let refused = || Reason::from(Fact::RestoreRefused { error: error.to_string() });
     let refusal = halt.as_ref().map_or_else(refused, |halt| halt.reason.clone());
     tracing::error!(instance = %id, snapshot = restore.snapshot, %error, "refused a restore");
+    let txn = ending(world, subject, restore, halt, &refusal).await?;
+    let txn = release(world, restore, txn, |snapshot| {
+        if error.cause == Cause::Damaged {
+            snapshot.restore_test =
+                Some(RestoreTestReport { at: now, passed: false, message: error.to_string(), millis: 0 });
+        } else if error.cause != Cause::Refused && snapshot.is_stored() && snapshot.trouble.is_none() {
+            // Wakes the backup controller, whose test finds out whether the snapshot is missing or unreadable.
+            snapshot.test_wanted = true;
+        }
+    });
+    let txn = txn.await?;
+    settled(world.store.txn(txn).await?.succeeded, "the status")
+}
+
+/// Fails a restore that cannot take its safety backup. The instance keeps its data.
+pub(super) async fn fail(world: &World, subject: &Subject<'_>, reason: &Reason) -> Result<()> {
+    let restore = wanted(subject)?;
+    let txn = ending(world, subject, restore, None, reason).await?;
+    let txn = release(world, restore, txn, |_| {}).await?;
+    settled(world.store.txn(txn).await?.succeeded, "the status")
+}
+
+/// Removes the restore's files, and returns the transaction that records its refusal and fails its task.
+async fn ending(
+    world: &World,
+    subject: &Subject<'_>,
+    restore: &Restore,
+    halt: Option<Halt>,
+    refusal: &Reason,
+) -> Result<Txn> {
+    let (id, now) = (&subject.instance.value.id, world.clock.now());
     staging::remove_files(world, subject, &restore.id).await;
     let mut status = subject.status.value.clone();
     if halt.is_none() {
@@ -217,17 +248,7 @@ pub(super) async fn refuse(world: &World, subject: &Subject<'_>, restore: &Resto
             txn = txn.when(Compare::mod_revision(records::task_key(&task), revision)).then(records::put_task(&task));
         }
     }
-    let txn = release(world, restore, txn, |snapshot| {
-        if error.cause == Cause::Damaged {
-            snapshot.restore_test =
-                Some(RestoreTestReport { at: now, passed: false, message: error.to_string(), millis: 0 });
-        } else if error.cause != Cause::Refused && snapshot.is_stored() && snapshot.trouble.is_none() {
-            // Wakes the backup controller, whose test finds out whether the snapshot is missing or unreadable.
-            snapshot.test_wanted = true;
-        }
-    });
-    let txn = txn.await?;
-    settled(world.store.txn(txn).await?.succeeded, "the status")
+    Ok(txn)
 }
 
 /// From here on the members are known as the new cluster's.

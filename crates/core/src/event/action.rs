@@ -122,6 +122,7 @@ pub fn of_action(
         | Action::StageRestore { .. }
         | Action::CommitRestore
         | Action::DiscardRestore
+        | Action::FailRestore { .. }
         | Action::LatchRestored { .. }
         | Action::TakeFinalBackup
         | Action::RecordHibernation { .. }

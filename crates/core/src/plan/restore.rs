@@ -8,17 +8,21 @@
 //! The old cluster serves and is repaired until the commit. After it, the data is rebuilt as often as needed until the check has
 //! passed, and never later, because clients may have written to it. The ordinary rules then open the endpoint.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 
 use super::{Fact, Inputs, MemberRecord, Plan, corrupt, creation, restart, rollback, unresponsive};
 use crate::{
     Instance, Status,
     action::Action,
     instance::Restore,
+    liveness::Liveness,
     observed::{Observed, ObservedMember, Process},
     quorum::quorum,
     status::{Founder, Restoring},
 };
+
+/// How long a quorum may be lost before a restore gives up on its safety backup.
+const QUORUM_TIMEOUT: SignedDuration = SignedDuration::from_mins(5);
 
 /// The steps that come before all repairs: everything after the commit, and the preparation if there is no cluster to repair.
 pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
@@ -30,6 +34,10 @@ pub(super) fn go_on(inputs: &Inputs<'_>) -> Option<Plan> {
     let Some(begun) = status.begun(wanted) else { return Some(act(wanted, Action::BeginRestore)) };
     if begun.committed {
         return Some(creation::prepare(inputs).unwrap_or_else(|| replace(inputs, wanted, begun)));
+    }
+    // A forced recovery decides before `prepare_in_place` is asked.
+    if needs_backup(status, wanted, begun) && is_recovery_stuck(inputs) {
+        return Some(fail_without_backup(inputs));
     }
     let is_beyond_repair = !has_old_cluster(status, begun) || is_lost_for_good(status);
     (is_beyond_repair && !needs_backup(status, wanted, begun)).then(|| prepare(inputs, wanted, begun))
@@ -50,6 +58,9 @@ fn prepare(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
     if let Some(plan) = creation::prepare(inputs) {
         return plan;
     }
+    if needs_backup(status, wanted, begun) && is_quorum_out_of_reach(inputs) {
+        return fail_without_backup(inputs);
+    }
     if !begun.preparation.fetched {
         return act(wanted, Action::FetchSnapshot);
     }
@@ -66,6 +77,43 @@ fn prepare(inputs: &Inputs<'_>, wanted: &Restore, begun: &Restoring) -> Plan {
     let staged = begun.staged_for(&Founder::all(status, observed));
     let ordinals: Vec<u32> = reachable(inputs).into_iter().filter(|ordinal| !staged.contains(ordinal)).collect();
     act(wanted, if ordinals.is_empty() { Action::CommitRestore } else { Action::StageRestore { ordinals } })
+}
+
+/// The members that crash-loop although they have data.
+fn crash_looping(inputs: &Inputs<'_>) -> Vec<u32> {
+    let hopeless = inputs.observed_members().filter(|(record, member)| corrupt::is_hopeless(inputs, record, member));
+    hopeless.map(|(record, _)| record.ordinal).collect()
+}
+
+/// Whether restarts will not bring the quorum back.
+fn is_quorum_out_of_reach(inputs: &Inputs<'_>) -> bool {
+    let Some(loss) = inputs.status.quorum.loss().filter(|_| inputs.serving().is_empty()) else { return false };
+    let is_loading = |member: &ObservedMember| member.liveness.is_some_and(Liveness::is_progressing);
+    if inputs.now.duration_since(loss.since) >= QUORUM_TIMEOUT && !inputs.observed.members.iter().any(is_loading) {
+        return true;
+    }
+    // An automatic recovery begins only after the survivors have noticed that there is no leader.
+    if inputs.observed.survivor_states.iter().any(|survivor| survivor.led) {
+        return false;
+    }
+    let crashing = crash_looping(inputs);
+    let with_data = loss.survivors.iter().map(|survivor| &survivor.ordinal).chain(&loss.unresponsive);
+    let may_return = with_data.filter(|ordinal| !crashing.contains(ordinal)).count();
+    loss.is_final() || loss.is_total() || (!crashing.is_empty() && may_return < quorum(loss.voters))
+}
+
+/// Whether a forced recovery depends on a member that crash-loops, or no member has any data left.
+fn is_recovery_stuck(inputs: &Inputs<'_>) -> bool {
+    inputs.status.quorum.recovery().is_some_and(|recovery| {
+        crash_looping(inputs).contains(&recovery.from.ordinal)
+            || inputs.observed_members().all(|(_, member)| member.data.is_absent())
+    })
+}
+
+/// Only the owner may give up the safety backup, so the restore fails and names the flag.
+fn fail_without_backup(inputs: &Inputs<'_>) -> Plan {
+    let reason = inputs.why_down(&crash_looping(inputs)).and(Fact::SafetyBackupImpossible);
+    Action::FailRestore { reason: reason.clone() }.because(reason)
 }
 
 /// The steps after the commit. They need only a majority: the other members are repaired once the endpoint is open.

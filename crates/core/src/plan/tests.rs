@@ -33,6 +33,7 @@ mod release;
 mod requested;
 mod rollback;
 mod rules;
+mod safety_backup;
 mod space;
 mod state;
 mod user_ca;

@@ -426,6 +426,9 @@ facts! {
     SafetyBackupNeedsQuorum
         "the restore needs a backup of the current data, but no member is serving requests. Bring the cluster back, or cancel the task and restore with --skip-backup"
         / "恢复快照之前需要备份当前数据，但没有成员在提供服务。请先让集群恢复服务，或取消该任务后使用 --skip-backup 重新恢复",
+    SafetyBackupImpossible
+        "the current data cannot be backed up before the restore, because the cluster cannot regain its quorum. No data was replaced. To restore without that backup, repeat the restore with --skip-backup (SkipBackup in the API)"
+        / "集群无法恢复法定人数，因此无法在恢复快照之前备份当前数据。未替换任何数据。若要跳过该备份，请加上 --skip-backup（API 中为 SkipBackup）重新恢复",
     RestoreNeedsMajority { reachable: usize, needed: usize }
         "the restore needs {needed} reachable members and has {reachable}"
         / "恢复快照需要 {needed} 个可连接的成员，目前只有 {reachable} 个",

@@ -173,3 +173,19 @@ fn refused_second_restore_keeps_the_instance_closed() {
     assert!(why.contains("so the instance stays down"), "{why}");
     assert_eq!(life.sim.violations(), [""; 0]);
 }
+
+#[test]
+fn restore_of_a_damaged_cluster_fails_and_releases_its_snapshot() {
+    let mut life = Life::begin();
+    for ordinal in 0..2 {
+        life.sim.spoil(&life.id, ordinal);
+    }
+    life.ask_to_restore();
+    let deadline = life.sim.seconds() + 30;
+    while life.sim.seconds() < deadline {
+        life.schedule.step();
+    }
+    let (state, failure) = life.outcome();
+    assert!(state == TaskState::Failed && failure.contains("--skip-backup"), "{state:?}: {failure}");
+    assert!(life.snapshot().unwrap().held_for.is_empty());
+}

@@ -224,6 +224,7 @@ fn rule(state: &State, plan: &Step) -> Result<(), &'static str> {
         | Action::StageRestore { .. }
         | Action::CommitRestore
         | Action::DiscardRestore
+        | Action::FailRestore { .. }
         | Action::RestoreMembers { .. }
         | Action::LatchRestored { .. }
         | Action::CheckRestored
