@@ -13,9 +13,8 @@ pub(super) fn put_back(inputs: &Inputs<'_>) -> Option<Plan> {
     let listed = || inputs.status.members.iter().filter_map(|record| Some((record, inputs.peer(record)?)));
     let (first, _) = listed().find(changed)?;
     // A learner would lose its flag and never get a vote: it joins anew.
-    let joins_anew = |(record, peer): &(&MemberRecord, &Peer)| {
-        !peer.started || peer.learner || membership::is_doubtful_voter(inputs.status, record, peer)
-    };
+    // An unconfirmed voter has no flag to lose, and may have a real vote. `membership` decides whether it can be spared.
+    let joins_anew = |(_, peer): &(&MemberRecord, &Peer)| !peer.started || peer.learner;
     if let Some((record, peer)) = listed().filter(changed).find(joins_anew) {
         return Some(Action::RemoveFromCluster { ordinal: record.ordinal, id: peer.id }.because(edited(record, peer)));
     }

@@ -183,3 +183,15 @@ fn a_learner_that_is_listed_as_a_voter_without_having_been_promoted_joins_anew()
     status.members[1].identity.as_mut().unwrap().learner = true;
     assert_eq!(decided(&status), Step::Act(Action::RemoveFromCluster { ordinal: 1, id: id_of(1) }));
 }
+
+/// A person may have promoted it. It can then be the only voter, or be needed while another is away.
+#[test]
+fn unconfirmed_voter_is_not_removed_for_a_changed_url() {
+    let degraded = state(&[Kind::Serving, Kind::Serving, Kind::Serving, Kind::Serving, Kind::Later], 5);
+    for (state, ordinal) in [(State::well(1), 0usize), (degraded, 1)] {
+        let (instance, mut status, observed) = State { misplaced: 1 << ordinal, ..state }.build();
+        status.members[ordinal].identity.as_mut().unwrap().learner = true;
+        let step = plan(&instance, &status, &observed, now());
+        assert!(matches!(step, Step::Act(Action::PutPeerUrlBack { .. })), "{step:?}");
+    }
+}
