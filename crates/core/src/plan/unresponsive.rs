@@ -3,7 +3,7 @@
 use super::{
     Action, Fact, Inputs, MemberRecord, Observed, ObservedMember, Plan, Process, SignedDuration, Timestamp, membership,
 };
-use crate::{Status, liveness::Liveness, operation::OperationKind};
+use crate::{Status, certificates::OnDisk, clock::is_over, liveness::Liveness, operation::OperationKind};
 
 /// How long a member may be idle without serving while others serve. If the runtime reports no evidence, all the time
 /// without serving counts.
@@ -119,8 +119,22 @@ pub(super) fn restart_founder(inputs: &Inputs<'_>) -> Option<Plan> {
 /// A frozen member contributes nothing to the quorum, so stopping it cannot cost one.
 fn can_be_spared(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
     inputs.observed.membership.is_none()
-        || (inputs.peer(record).is_some()
-            && (member.is_frozen() || membership::others_hold_quorum(inputs, record.ordinal)))
+        || (inputs.peer(record).is_some() && (member.is_frozen() || may_stop_voting(inputs, record, member)))
+}
+
+/// A member that fails its health checks may still vote, so such members are restarted one at a time.
+///
+/// An expired certificate needs new files but no restart. If they cannot be written, the member could not start again.
+fn may_stop_voting(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
+    let is_returning = |(other, seen): (&MemberRecord, &ObservedMember)| {
+        other.ordinal != record.ordinal
+            && other.restarted_unresponsive > 0
+            && is_unresponsive(inputs.status, inputs.observed, seen)
+            && other.unresponsive_since.is_none_or(|since| !is_over(since, TIMEOUT, inputs.now))
+    };
+    member.presents != OnDisk::Ended
+        && membership::others_hold_quorum(inputs, record.ordinal)
+        && !inputs.observed_members().any(is_returning)
 }
 
 /// Stops a member whose CA is no longer valid, once the store has a valid one. etcd reads its CAs only at start.

@@ -337,6 +337,29 @@ fn a_founder_that_never_serves_is_started_again_after_three_minutes() {
 }
 
 #[test]
+fn unresponsive_member_waits_for_the_one_restarted_before_it() {
+    let mut world = well(5);
+    world.2.members[2].health = Health::NotServing("starting".to_owned());
+    world.2.members[3].health = Health::NotServing("no answer".to_owned());
+    world.2.endpoint.backends = vec![client(0), client(1), client(4)];
+    world.1.members[2].restarted_unresponsive = 1;
+    world.1.members[3].unresponsive_since = Some(at(NOW - 600));
+    for since in [None, Some(at(NOW - 59))] {
+        world.1.members[2].unresponsive_since = since;
+        assert!(matches!(decided(&world), Step::Wait { .. }));
+    }
+    world.1.members[2].unresponsive_since = Some(at(NOW - 60));
+    assert_eq!(decided(&world), Step::Act(Action::EndUnresponsive { ordinal: 3 }), "the wait is bounded");
+}
+
+#[test]
+fn expired_certificate_is_replaced_without_a_restart() {
+    let mut world = unresponsive(600);
+    world.2.members[1].presents = OnDisk::Ended;
+    assert_eq!(decided(&world), Step::Act(Action::DeliverCertificates { ordinals: vec![1] }));
+}
+
+#[test]
 fn a_member_that_starts_in_vain_is_started_again_after_ever_longer_times() {
     let minutes: Vec<i64> = (0..9).map(|times| unresponsive::timeout(times).as_mins()).collect();
     assert_eq!(minutes, [1, 2, 4, 8, 16, 32, 60, 60, 60]);
