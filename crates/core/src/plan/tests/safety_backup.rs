@@ -20,7 +20,7 @@ type World = (Instance, Status, Observed);
 
 const SURVIVOR: Survivor = Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false };
 
-/// The quorum was lost `seconds` ago, during a restore. Each letter is a member: `d`amaged, `e`mptied or `r`unning.
+/// The quorum was lost `seconds` ago, during a restore. Each letter is a member: damaged, emptied or running.
 fn outage(members: &str, seconds: i64) -> World {
     let (mut instance, mut status, mut observed) = well(u8::try_from(members.len()).unwrap());
     let (id, source) = ("restore".to_owned(), instance.id.clone());
