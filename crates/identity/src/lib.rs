@@ -36,5 +36,5 @@ pub use evaluate::{Because, Decision, Named, Request, decide, decide_any};
 pub use inventory::{Inventory, KnownInstance};
 pub use policy::{MAX_DOCUMENT_BYTES, Policy};
 pub use presets::{ADMINISTRATOR, Preset, presets};
-pub use resource::Resource;
+pub use resource::{Resource, is_allowed_unless_denied};
 pub use trust::Trust;

@@ -49,8 +49,10 @@ impl Statement {
         self.actions.iter().any(|action| action.matches(&name)) && self.conditions.hold(&request.facts, None)
     }
 
+    /// A deny of every possible ID, such as `instance/etcd-*` or `role/*`, also names a resource that has no ID yet.
     pub(crate) fn names(&self, resource: &Resource) -> bool {
-        self.resources.iter().any(|(_, resources)| resources.fit(resource))
+        let fits = |resource: &Resource| self.resources.iter().any(|(_, resources)| resources.fit(resource));
+        fits(resource) || (self.effect == Effect::Deny && resource.with_any_id().as_ref().is_some_and(fits))
     }
 
     pub(crate) fn names_everything(&self) -> bool {
@@ -132,6 +134,9 @@ impl Statement {
         let is_allow = self.effect == Effect::Allow;
         let kinds_of = |resources: &Resources| {
             let mut kinds = resources.kinds(account);
+            if !is_allow && kinds.contains(&Kind::Instance) && resources.includes_every_instance() {
+                kinds.push(Kind::NewInstance);
+            }
             // A caller of CAM or STS would escape a deny for one region by sending no region.
             if !is_allow && !resources.includes_region("") {
                 kinds.retain(|kind| !matches!(kind, Kind::Account(Product::Cam | Product::Sts)));

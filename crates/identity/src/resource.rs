@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use cetcd_api::{ActionInfo, Product, Target};
+use cetcd_api::{Action as _, ActionInfo, Product, Target, actions::GetFederationToken};
 
 use crate::pattern::Pattern;
 use crate::{Error, Inventory};
@@ -12,6 +12,9 @@ const TYPES: [&str; 4] = ["instance/", "prometheus/", ROLE_BY_ID, ROLE_BY_NAME];
 const ROLE_BY_ID: &str = "role/";
 const ROLE_BY_NAME: &str = "roleName/";
 
+/// A pattern that matches this text matches the ID of every instance.
+const ANY_INSTANCE_ID: &str = "instance/etcd-*";
+
 /// Actions that describe the server's offers. Any allow admits them, and only a deny on `*` refuses them.
 const WITHOUT_RESOURCE: [&str; 4] =
     ["DescribeEtcdAvailableVersions", "DescribeEtcdQuota", "DescribeEtcdRegions", "DescribeEtcdSubnets"];
@@ -19,6 +22,14 @@ const WITHOUT_RESOURCE: [&str; 4] =
 /// Returns true if no resource limits an allow of `action`.
 pub(crate) fn has_no_resource(action: &ActionInfo) -> bool {
     action.target == Target::Caller || WITHOUT_RESOURCE.contains(&action.name)
+}
+
+/// Returns true if `action` needs no allow, but an explicit deny on the whole service refuses it.
+///
+/// The other actions about the caller cannot be denied. `GetCallerIdentity` grants nothing, and a caller of
+/// `AssumeRoleWithWebIdentity` has no policies yet.
+pub fn is_allowed_unless_denied(action: &ActionInfo) -> bool {
+    action.name == GetFederationToken::INFO.name
 }
 
 /// What an action is done to.
@@ -63,6 +74,17 @@ impl Resource {
     /// Everything that `account` has in a service: what only a pattern for everything fits.
     pub fn everything(service: &'static str, region: &str, account: &str) -> Self {
         Self { service, ..Self::cetcd(region, account, "*".to_owned()) }
+    }
+
+    /// Returns the form that this resource's ID has or will get, if its name does not give the ID.
+    pub(crate) fn with_any_id(&self) -> Option<Self> {
+        let path = match self.path.as_str() {
+            "instance/*" => ANY_INSTANCE_ID,
+            "prometheus/*" => "prometheus/prom-*",
+            path if path.starts_with(ROLE_BY_NAME) => "role/*",
+            _ => return None,
+        };
+        Some(Self { service: self.service, ..Self::cetcd(&self.region, &self.account, path.to_owned()) })
     }
 
     fn cetcd(region: &str, account: &str, path: String) -> Self {
@@ -116,6 +138,7 @@ impl Kind {
             | (Self::Role, Target::Role(_)) => true,
             (Self::ForeignRole, Target::Role(_)) => action.product == Product::Sts,
             (Self::Account(product), Target::Account | Target::Role(_)) => action.product == product,
+            (Self::Account(product), Target::Caller) => action.product == product && is_allowed_unless_denied(action),
             _ => false,
         }
     }
@@ -184,6 +207,14 @@ impl Resources {
     /// Returns true if the last part has no wildcard.
     pub(crate) fn is_single(&self) -> bool {
         matches!(self, Self::Named { path, .. } if !path.as_str().contains('*'))
+    }
+
+    /// Returns true if the last part matches the ID of every instance.
+    pub(crate) fn includes_every_instance(&self) -> bool {
+        match self {
+            Self::All => true,
+            Self::Named { path, .. } => path.matches(ANY_INSTANCE_ID),
+        }
     }
 
     /// The kinds of resources that can match in a policy of the account `owner`.

@@ -11,7 +11,9 @@ use std::sync::Arc;
 
 use cetcd_api::{ActionInfo, Code, Effect, Error, Target};
 use cetcd_core::PrometheusId;
-use cetcd_identity::{Because, Decision, Facts, Named, Request, Resource, decide, decide_any};
+use cetcd_identity::{
+    Because, Decision, Facts, Named, Request, Resource, decide, decide_any, is_allowed_unless_denied,
+};
 use jiff::Timestamp;
 use secrecy::SecretString;
 use serde::Serialize;
@@ -233,6 +235,14 @@ impl Context {
         let action = limited.action;
         let asked = self.asked(action);
         let resource = match (action.target, id) {
+            (Target::Caller, _) if is_allowed_unless_denied(action) => {
+                let resource = Resource::everything(action.product.name(), &self.region, &self.account);
+                let decision = limited.weigh(|policies| match decide(policies, &asked, &resource) {
+                    Decision::Denied(Because::Nothing) => Decision::Allowed(Because::Everyone),
+                    decision => decision,
+                });
+                return (None, decision);
+            }
             (Target::Caller, _) => return (None, Decision::Allowed(Because::Everyone)),
             (Target::Each, None) => return (None, limited.weigh(|policies| decide_any(policies, &asked))),
             (Target::Prometheus(_), id) => self.prometheus(id.unwrap_or_default()),

@@ -68,6 +68,7 @@ action! {
         effects: [
             SCHEDULES_EXPIRY by ["ChargeType", "PrepaidConfig"],
             SETS_GRAFANA_PASSWORD by ["MonitorSettings.PrometheusCreationParam"],
+            CREATES_PROMETHEUS by ["MonitorSettings.PrometheusCreationParam"],
             USES_PROMETHEUS by ["MonitorSettings.ExistedPrometheusInstanceId"],
             EXPOSES_METRICS by ["MonitorSettings"],
             SHORTENS_HISTORY by ["AutoCompactionSettings"],

@@ -15,6 +15,7 @@ action! {
             CHOOSES_CA by ["ClientCa"],
             OPENS_PUBLIC_ADDRESS by ["AllowedNetworks"],
             SETS_GRAFANA_PASSWORD by ["AdvancedSettings.MonitorSettings.PrometheusCreationParam"],
+            CREATES_PROMETHEUS by ["AdvancedSettings.MonitorSettings.PrometheusCreationParam"],
             USES_PROMETHEUS by ["AdvancedSettings.MonitorSettings.ExistedPrometheusInstanceId"],
         ],
         errors: [

@@ -255,7 +255,7 @@ action! {
 action! {
     /// Issues temporary credentials for the caller. They allow only what both the caller's permissions and the given
     /// policy allow. They stop working when they expire or when the key pair that requested them stops working. No
-    /// permission is required, but the request cannot be signed with temporary credentials.
+    /// permission is required, but an explicit deny applies. The request cannot be signed with temporary credentials.
     changes GetFederationToken in "identity" {
         product: Sts,
         access: Secret on Caller,

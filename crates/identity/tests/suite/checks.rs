@@ -80,7 +80,7 @@ fn every_part_of_a_deny_must_take_effect() {
     let delete = "cetcd:DeleteEtcdInstance";
     for (action, resource, cause) in [
         (json!([delete, "cam:DeleteUser"]), json!(INSTANCE), "`cam:DeleteUser`"),
-        (json!([delete, "cetcd:CreateEtcdInstance"]), json!("qcs::cetcd:::instance/etcd-*"), "`cetcd:CreateEtcd"),
+        (json!([delete, "cetcd:CreateEtcdInstance"]), json!("qcs::cetcd:::instance/etcd-a*"), "`cetcd:CreateEtcd"),
         (json!(delete), json!([INSTANCE, PROMETHEUS]), "None of the statement's actions"),
         (json!("cetcd:DescribeEtcdQuota"), json!("qcs::cetcd:::*"), "such as `*`"),
         (json!("cam:DeleteUser"), json!("qcs::cam:ap-guangzhou::*"), "such as `*`"),
@@ -96,6 +96,8 @@ fn effective_denies_are_accepted() {
     for (action, resource) in [
         (json!("sts:AssumeRole"), FOREIGN_ROLE),
         (json!("sts:AssumeRole"), "qcs::sts:::*"),
+        (json!("sts:GetFederationToken"), "*"),
+        (json!("cetcd:CreateEtcdInstance"), "qcs::cetcd:::instance/etcd-*"),
         (json!("cam:*"), "qcs::cam::uin/100000000001:role/42"),
         (json!("cetcd:*"), "qcs::cetcd:ap-guangzhou::instance/etcd-abcd1234"),
         (json!("cetcd:*"), "qcs::cetcd:on-premises::instance/*"),

@@ -15,6 +15,7 @@ mod charge;
 mod create;
 mod credentials;
 mod delete;
+mod denies;
 mod dry_run;
 mod effects;
 mod ending_access;

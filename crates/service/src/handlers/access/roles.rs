@@ -67,7 +67,8 @@ impl Handler<DescribeRoleList> for Service {
         context: &Context,
         request: DescribeRoleListRequest,
     ) -> Result<DescribeRoleListResponse, Error> {
-        let all = roles::list(self.records(), &context.account).await.map_err(refusal)?;
+        let mut all = roles::list(self.records(), &context.account).await.map_err(refusal)?;
+        all.retain(|role| context.may(&context.role(&context.account, &Which::Id(role.id), Some(role))));
         let (total_num, page) = page(all, Some(request.page), Some(request.rp));
         let list = page.into_iter().map(|role| shown(context, role)).collect();
         Ok(DescribeRoleListResponse { list: Some(list), total_num })

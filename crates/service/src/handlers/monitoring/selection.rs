@@ -142,6 +142,7 @@ impl Service {
     }
 
     fn make(&self, context: &Context, wanted: &NewPrometheus) -> Result<(PrometheusId, ExtraWrites), Error> {
+        context.require_effect(Effect::CREATES_PROMETHEUS, &context.prometheus("*"))?;
         if !self.prometheus.can_run && !self.networks.uses(RuntimeKind::Process) {
             return Err(Error::new(
                 Code::UnsupportedOperation,
