@@ -12,7 +12,9 @@ use ipnet::IpNet;
 use serde_json::json;
 
 use super::{
-    Global, audit,
+    Global,
+    arguments::{DeniedNetwork, denied_network},
+    audit,
     keys::{on_host, show},
     output::{Format, inform, print},
 };
@@ -41,8 +43,8 @@ pub enum Accounts {
         #[arg(long = "allow", value_name = "NETWORK")]
         allowed: Vec<IpNet>,
         /// Deny requests from this network (repeatable)
-        #[arg(long = "deny", value_name = "NETWORK")]
-        denied: Vec<IpNet>,
+        #[arg(long = "deny", value_name = "NETWORK", value_parser = denied_network)]
+        denied: Vec<DeniedNetwork>,
     },
     /// Enable a disabled account
     Enable {
@@ -79,6 +81,7 @@ async fn apply(dir: &Path, store: &dyn Store, sealer: &Sealer, command: Accounts
             print(format, &json!(all), &["account", "name", "state", "sources", "created"], rows.collect())?;
         }
         Accounts::Sources { account, allowed, denied } => {
+            let denied: Vec<IpNet> = denied.into_iter().map(whole_network).collect();
             let parameters = json!({ "Account": account, "Allow": allowed, "Deny": denied });
             users::set_sources(store, &account, &Sources { allowed, denied }).await?;
             audit::record(dir, "account sources", &account, parameters);
@@ -97,6 +100,15 @@ async fn apply(dir: &Path, store: &dyn Store, sealer: &Sealer, command: Accounts
         }
     }
     Ok(())
+}
+
+/// Clears the host bits, with a warning if there are any.
+fn whole_network(DeniedNetwork(written): DeniedNetwork) -> IpNet {
+    let (network, address) = (written.trunc(), written.addr());
+    if network != written {
+        inform!("warning: {written} has host bits set, so it denies all of {network}. For one address, use {address}.");
+    }
+    network
 }
 
 /// From where keys may be used, in a few words.

@@ -69,6 +69,15 @@ fn network(text: &str) -> Result<IpNet, String> {
     })
 }
 
+/// A network in a deny list. It may have host bits, because the wider of its two meanings lets nobody in.
+#[derive(Debug, Clone, Copy)]
+pub struct DeniedNetwork(pub IpNet);
+
+/// Parses a [`DeniedNetwork`], and keeps its host bits.
+pub fn denied_network(text: &str) -> Result<DeniedNetwork, String> {
+    trim(text).parse::<IpNet>().or_else(|_| network(text)).map(DeniedNetwork)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

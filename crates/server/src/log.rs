@@ -26,7 +26,7 @@ const MOST_BYTES: usize = 64 * 1024;
 
 /// Starts the log on standard error. What is gathered is written when the answer is dropped.
 pub fn start(log: &Log) -> Result<Guard> {
-    let filter = log.filter().and_then(|filter| Ok(EnvFilter::try_new(filter)?)).with_context(|| {
+    let filter = EnvFilter::try_new(log.filter()).with_context(|| {
         format!(
             "`log.level` must be a level such as info or debug, or a filter such as info,cetcd=debug (got {:?})",
             log.level
@@ -49,6 +49,12 @@ pub fn start(log: &Log) -> Result<Guard> {
     #[cfg(feature = "otlp")]
     let subscriber = subscriber.with(exporter.as_ref().map(traces::Exporter::layer));
     subscriber.init();
+    if let Some(word) = log.unknown_level() {
+        tracing::warn!(
+            "`log.level` has the unknown level {word:?}, so info is used. The levels are error, warn, info, debug, \
+             trace and off"
+        );
+    }
     let ticking = lines.clone();
     std::thread::Builder::new().name("cetcd-log".to_owned()).spawn(move || {
         loop {

@@ -1,6 +1,5 @@
 //! The service's own log.
 
-use anyhow::{Result, bail};
 use serde::Deserialize;
 
 /// The service's own log.
@@ -32,25 +31,28 @@ impl Default for Log {
 }
 
 impl Log {
-    /// Returns `level` in the syntax of `EnvFilter`, which would take a misspelt level for a module and log nothing.
-    pub fn filter(&self) -> Result<String> {
-        let directives: Vec<&str> = cetcd_text::list(&self.level).collect();
-        if directives.is_empty() {
-            return Ok(Self::default().level);
-        }
-        let has_level = directives.iter().any(|directive| level(directive).is_some());
-        let normalize = |directive: &&str| {
-            let is_module = has_level || directive.starts_with("cetcd") || directive.contains([':', '[']);
-            Ok(match (directive.rsplit_once('='), level(directive)) {
-                (_, Some(level)) => level,
-                (Some((module, word)), _) => {
-                    format!("{}={}", cetcd_text::trim(module), level(word).unwrap_or_else(|| word.to_owned()))
-                }
-                _ if is_module => (*directive).to_owned(),
-                _ => bail!("the levels are error, warn, info, debug, trace and off"),
-            })
+    /// Returns `level` in the syntax of `EnvFilter`. That takes an unknown level for a module and would log nothing, so
+    /// the default level is added.
+    pub fn filter(&self) -> String {
+        let normalize = |directive: &str| match directive.rsplit_once('=') {
+            Some((module, word)) => {
+                format!("{}={}", cetcd_text::trim(module), level(word).unwrap_or_else(|| word.to_owned()))
+            }
+            None => level(directive).unwrap_or_else(|| directive.to_owned()),
         };
-        Ok(directives.iter().map(normalize).collect::<Result<Vec<_>>>()?.join(","))
+        let mut directives: Vec<String> = cetcd_text::list(&self.level).map(normalize).collect();
+        if directives.is_empty() || self.unknown_level().is_some() {
+            directives.insert(0, Self::default().level);
+        }
+        directives.join(",")
+    }
+
+    /// Returns the word in `level` that seems to be meant as a level but is none.
+    pub fn unknown_level(&self) -> Option<&str> {
+        if cetcd_text::list(&self.level).any(|directive| level(directive).is_some()) {
+            return None;
+        }
+        cetcd_text::list(&self.level).find(|word| !word.starts_with("cetcd") && !word.contains(['=', ':', '[']))
     }
 }
 
@@ -67,7 +69,7 @@ fn level(word: &str) -> Option<String> {
 mod tests {
     use super::*;
 
-    fn filter(level: &str) -> Result<String> {
+    fn filter(level: &str) -> String {
         Log { level: level.to_owned(), ..Log::default() }.filter()
     }
 
@@ -81,14 +83,14 @@ mod tests {
             ("cetcd_controller", "cetcd_controller"),
             ("warn,hyper", "warn,hyper"),
         ] {
-            assert_eq!(filter(written).unwrap(), meant);
+            assert_eq!(filter(written), meant);
         }
     }
 
     #[test]
-    fn unknown_level_is_refused() {
+    fn unknown_level_falls_back_to_info() {
         for level in ["verbose", "warn.", "inof,cetcd=debug"] {
-            assert!(filter(level).is_err(), "{level}");
+            assert_eq!(filter(level), format!("info,{level}"));
         }
     }
 }
