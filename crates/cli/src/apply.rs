@@ -35,7 +35,7 @@ use self::{
 };
 use super::{
     Exit,
-    change::{Wait, change},
+    change::{Wait, change, warn_about_upgrade},
     client::{Client, Error, unless_refused},
     create, names,
     output::{Format, inform, print, text},
@@ -133,6 +133,9 @@ fn print_differences(all: &[Checked], format: Format) -> Result<()> {
     for Checked { document, target, plan: Plan { differences, .. } } in all {
         let name = text(&document[NAME]);
         rows.extend(differences.iter().map(|it| vec![name.clone(), it.field.clone(), text(&it.from), text(&it.to)]));
+        if let Some(version) = differences.iter().find(|it| it.field == VERSION) {
+            warn_about_upgrade(&name, &text(&version.from), &text(&version.to));
+        }
         data.push(json!({ "Name": name, "New": matches!(target, Target::New(_)), "Differences": differences }));
     }
     if rows.is_empty() && format == Format::Table {

@@ -13,7 +13,10 @@ use cetcd_api::{
 };
 use cetcd_client::Reply;
 use cetcd_core::shell::quote;
-use cetcd_core::{EtcdVersion, upgrade::check};
+use cetcd_core::{
+    EtcdVersion,
+    upgrade::{check, recommended_first},
+};
 use indicatif::ProgressBar;
 use serde_json::json;
 
@@ -81,13 +84,26 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
         None => successor(client, &upgrade.id)?,
     };
     let Some(version) = version else { return Ok(()) };
-    let is_minor = |text: &str, minor: u16| text.parse::<EtcdVersion>().is_ok_and(|version| version.minor == minor);
-    // The caller may be allowed to upgrade the instance but not to describe it.
-    if is_minor(&version, 5) && client.instance(&upgrade.id).is_ok_and(|instance| is_minor(&instance.version, 4)) {
-        inform!("warning: {}.", cetcd_core::reason::Fact::PasswordsMustNotChange.english());
+    // A caller may be allowed to upgrade an instance that it cannot list.
+    if let Ok(instance) = client.instance(&upgrade.id) {
+        warn_about_upgrade(&upgrade.id, &instance.version, &version);
     }
     let request = UpgradeEtcdInstanceRequest { instance_id: upgrade.id.clone(), etcd_version: version };
     change(client, &upgrade.id, &request, &upgrade.wait)
+}
+
+/// Prints the risks of an upgrade that the service accepts.
+pub fn warn_about_upgrade(name: &str, from: &str, to: &str) {
+    let (Ok(from), Ok(to)) = (from.parse::<EtcdVersion>(), to.parse::<EtcdVersion>()) else { return };
+    if (from.minor, to.minor) == (4, 5) {
+        inform!("warning: {}.", cetcd_core::reason::Fact::PasswordsMustNotChange.english());
+    }
+    if let Some(patch) = recommended_first(&from, &to) {
+        inform!(
+            "warning: {name} runs {from}, and etcd recommends {patch} or later before an upgrade to {to}. cetcd does \
+             not require it."
+        );
+    }
 }
 
 /// The newest installed version that the instance can go to; where there is none, that is said.

@@ -110,7 +110,10 @@ fn summary_cells(client: &Client, all: &[Reply<Etcd>]) -> Result<SummaryCells> {
         // A server of an earlier release does not send the field.
         let is_reported = summary.is_some_and(|one| one.json().get(one.name_of(|f| f.public_endpoint)).is_some());
         let public = addresses.public().unwrap_or(if is_reported { "-" } else { "unknown" });
-        let health = marked(instance, health);
+        // A notice, such as an advisory about the etcd version, does not make the instance unhealthy.
+        let has_notice = summary.is_some_and(|one| one.healthy && !one.trouble.is_empty());
+        let health = if has_notice { format!("healthy ({health})") } else { health.to_owned() };
+        let health = marked(instance, &health);
         let row = [health.as_str(), addresses.reachable().unwrap_or_default(), public];
         cells.insert(instance.instance_id.clone(), row.map(str::to_owned));
     }

@@ -35,6 +35,13 @@ pub fn check(from: &EtcdVersion, to: &EtcdVersion) -> Result<(), Refusal> {
     }
 }
 
+/// Returns the patch release that etcd recommends first, if [`check`] allows the upgrade without it.
+pub fn recommended_first(from: &EtcdVersion, to: &EtcdVersion) -> Option<EtcdVersion> {
+    // https://etcd.io/docs/v3.6/upgrades/upgrade_3_6/
+    let recommended = EtcdVersion::new(3, 5, 32);
+    (to.minor > recommended.minor && *from < recommended && check(from, to).is_ok()).then_some(recommended)
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -52,6 +59,14 @@ mod tests {
         assert_eq!(path("v3.4.23", "v3.6.16"), Err(Refusal::SkipsMinor));
         assert_eq!(path("v3.5.30", "v3.5.16"), Err(Refusal::Older));
         assert_eq!(path("v3.5.30", "v3.4.23"), Err(Refusal::Older));
+    }
+
+    #[test]
+    fn only_allowed_upgrades_to_3_6_get_a_recommendation() {
+        let warns =
+            |patch, minor| recommended_first(&EtcdVersion::new(3, 5, patch), &EtcdVersion::new(3, minor, 33)).is_some();
+        assert_eq!([25, 26, 31, 32].map(|patch| warns(patch, 6)), [false, true, true, false]);
+        assert!(!warns(30, 5) && !warns(30, 7));
     }
 
     #[test]

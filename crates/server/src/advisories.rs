@@ -68,6 +68,9 @@ mod tests {
             ("CVE-2026-33413", true, [(4, 42), (5, 28), (6, 9)]),
             ("CVE-2026-33343", true, [(4, 42), (5, 28), (6, 9)]),
             ("GHSA-xg4h-6gfc-h4m8", true, [(5, 33), (6, 14), (7, 1)]),
+            ("CVE-2026-44283", true, [(4, 44), (5, 30), (6, 11)]),
+            ("GHSA-6vch-q96h-7gc3", false, [(5, 33), (6, 14), (7, 1)]),
+            ("etcd/pull/214", false, [(4, 42), (5, 28), (6, 9)]),
         ] {
             for (minor, patch) in fixes {
                 let last_affected = EtcdVersion::new(3, minor, patch - 1);
