@@ -4,7 +4,7 @@ import contextlib
 from pathlib import Path
 
 import pytest
-from support.interface import breaks, describe, from_text, metrics
+from support.interface import breaks, columns, describe, from_text, metrics
 from support.waiting import until
 
 BASELINES = sorted((Path(__file__).parent / "fixtures").glob("interface-*.txt"))
@@ -39,3 +39,8 @@ def test_released_interface_is_still_offered(server, current, baseline):
 )
 def test_only_breaking_changes_are_reported(old, new, found):
     assert breaks(from_text(RELEASED), from_text(RELEASED.replace(old, new))) == found
+
+
+@pytest.mark.parametrize(("header", "is_break"), [("NAME    BYTES  RESTORE TEST", False), ("NAME  SIZE", True), ("NAME  ID  BYTES", True)])
+def test_table_columns_may_only_be_appended(header, is_break):
+    assert bool(breaks({"table": columns("NAME  BYTES")}, {"table": columns(header)})) == is_break

@@ -9,7 +9,7 @@ import subprocess
 import urllib.error
 import urllib.request
 
-from .command import cetcd
+from .command import cetcd, environment_of
 from .server import BINARY, ROOT, Server, version_to_test
 
 # The binary cannot list its routes. Add new ones here, so that the next baseline has them.
@@ -25,6 +25,44 @@ ROUTES = [
     "POST /console/sign-in",
     "GET /console/stream",
 ]
+# Commands that print tables. `measured` is the instance that `_metrics` creates.
+TABLES = [
+    "access group list",
+    "access key list listed",
+    "access policy list",
+    "access role list",
+    "access user list",
+    "account list",
+    "alarm measured",
+    "analyze --file saved.db",
+    "api actions",
+    "audit list",
+    "auth role list measured",
+    "auth user list measured",
+    "context list",
+    "credentials list measured",
+    "diff -f changed.json",
+    "doctor",
+    "events measured",
+    "get measured",
+    "key list",
+    "list",
+    "members measured",
+    "policy list measured",
+    "prometheus list",
+    "quota",
+    "settings measured",
+    "silence list measured",
+    "snapshot list measured",
+    "status",
+    "status measured",
+    "subnets",
+    "tasks",
+    "top",
+    "usage",
+    "versions",
+    "whoami",
+]
 HEADERS = {"GET /": {"Accept": "text/html"}, "GET /console/stream": {"x-cetcd-ticket": "expired"}}
 REQUIRED = "required by "
 UNKNOWN = "no_such_setting"
@@ -34,7 +72,7 @@ def describe(server):
     """Returns the items of every subject."""
     reference = json.loads(_output("reference"))
     parts = (_commands(reference), _settings(server), _api(), _routes(server), _metrics(server), _names(reference), _files())
-    return {subject: list(dict.fromkeys(items)) for part in parts for subject, items in part}
+    return {subject: list(dict.fromkeys(items)) for part in (*parts, _tables(server)) for subject, items in part}
 
 
 def to_text(interface):
@@ -178,6 +216,25 @@ def _metrics(server):
     cetcd(server, "snapshot", "create", "measured", "first")
     cetcd(server, "snapshot", "prove", "measured", "first")
     yield "metrics", metrics(server)
+
+
+def _tables(server):
+    """`2=NAME` is the second column. Scripts read columns by position, so new ones may only be appended."""
+    cetcd(server, "access", "user", "create", "listed")
+    cetcd(server, "ctl", "measured", "--", "put", "app/key", "value")
+    cetcd(server, "ctl", "measured", "--", "snapshot", "save", "saved.db")
+    (server.home / "changed.json").write_text(json.dumps({"Name": "measured", "Description": "changed"}))
+    environment = environment_of(server)
+    for command in TABLES:
+        # `diff` and `doctor` report their findings in the exit code.
+        done = subprocess.run([BINARY, *command.split()], cwd=server.home, env=environment, capture_output=True, text=True, check=False)
+        headers = re.findall(r"^[A-Z][^a-z\n]*$", done.stdout, re.MULTILINE)
+        assert headers, f"cetcd {command} printed no table: {done.stdout}{done.stderr}"
+        yield f"table cetcd {command}", columns(headers[0])
+
+
+def columns(header):
+    return [f"{place}={name.replace(' ', '_')}" for place, name in enumerate(re.split(r" {2,}", header), 1)]
 
 
 def metrics(server):
