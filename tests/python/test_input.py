@@ -4,7 +4,6 @@ import json
 import resource
 import subprocess
 
-import pytest
 from support.command import cetcd, environment_of
 from support.etcd import etcdctl
 from support.members import made
