@@ -67,6 +67,7 @@ def test_cluster_flag_reaches_each_member_once_and_reports_a_dead_one(own_server
     cetcd(own_server, "resume", instance)
 
 
+@pytest.mark.variant
 def test_advertised_url_outlives_its_member(own_server, version, tmp_path):
     instance, etcd, certificates = made(own_server, version, tmp_path, size=1)
     [(url, first)] = advertised(version, etcd["Endpoint"], certificates)
@@ -79,6 +80,7 @@ def test_advertised_url_outlives_its_member(own_server, version, tmp_path):
         etcdctl(version, url, certificates, "put", "subnet", subnet)
 
 
+@pytest.mark.variant
 def test_members_stop_advertising_ports_if_one_is_taken(own_server, version, tmp_path):
     instance, etcd, certificates = made(own_server, version, tmp_path, size=1)
     [(url, _)] = advertised(version, etcd["Endpoint"], certificates)
@@ -103,6 +105,7 @@ def test_ctl_reaches_each_member_behind_one_public_port(version, tmp_path):
                 assert defragmentations(server, instance) == [count] * 3
 
 
+@pytest.mark.variant
 def test_public_member_ports_follow_the_public_address(version, tmp_path):
     with public_server(CETCD_INTERNET_MEMBER_PORTS="6") as server:
         instance, _, certificates = made(server.start(), version, tmp_path, AllowedNetworks=["127.0.0.1/32"])
