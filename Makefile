@@ -24,7 +24,8 @@ up:  ## build, start the service, create a three-member cluster, write and read 
 down:  ## delete the clusters, stop the service and remove its data
 	@scripts/down
 
-check: lint  ## run the linters and the fast tests; do this before each commit
+check:  ## run the linters except rustdoc, and the fast tests; do this before each commit
+	@scripts/lint --quick
 	@scripts/test --fast
 
 test:  ## run the first tier of tests (CRATE=core or SUITE=life: only that one; ARGS goes to the test runner)
