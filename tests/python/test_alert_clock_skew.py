@@ -52,6 +52,7 @@ def server(proxy, version):
 
 
 @pytest.mark.parametrize(("seconds", "passes_date"), [(2, False), (3600, True)])
+@pytest.mark.variant
 def test_alert_resolves_although_our_clock_is_ahead(server, proxy, seconds, passes_date):
     def is_firing():
         return any(alert["labels"]["condition"] == "Managed" for alert in json.loads(fetch(f"{proxy.target}/api/v2/alerts")[1]))

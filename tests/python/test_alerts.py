@@ -116,6 +116,7 @@ def test_a_lost_quorum_is_told_and_that_it_is_back_whoever_was_away_meanwhile(ha
     assert events(api, instance, type="TaskDone") and events(api, instance, type="ClusterFormed")
 
 
+@pytest.mark.variant
 def test_what_heals_by_itself_in_time_wakes_nobody(usual_server, receiver, version, tmp_path):
     server, api = usual_server, Sdk(usual_server)
     instance, _, _ = made(server, version, tmp_path)
@@ -142,6 +143,7 @@ def test_what_heals_by_itself_in_time_wakes_nobody(usual_server, receiver, versi
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_a_backend_that_fills_is_told_more_urgently_with_each_step_until_it_has_room_again(neglected_server, receiver, version, tmp_path):
     server, api = neglected_server, Sdk(neglected_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1, DiskSize=1)  # a quota of 500 MB
@@ -180,6 +182,7 @@ def test_a_backend_that_fills_is_told_more_urgently_with_each_step_until_it_has_
     assert all(health(api, instance)[kind]["Holds"] for kind in ("QuotaLeft", "Fragmentation", "SpaceLeft"))
 
 
+@pytest.mark.variant
 def test_a_member_that_somebody_added_by_hand_is_told_until_it_is_removed(hasty_server, receiver, version, tmp_path):
     server, api = hasty_server, Sdk(hasty_server)
     instance, etcd, certificates = made(server, version, tmp_path)

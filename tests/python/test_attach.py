@@ -114,6 +114,7 @@ def test_kubeadm_cluster_is_unchanged_by_faults_backups_and_detaching(elsewhere,
 
 
 @pytest.mark.parametrize("version", newest_of_each_line())
+@pytest.mark.variant
 def test_plain_http_with_a_password_over_ipv6(elsewhere, tmp_path, version):
     with Source(tmp_path, version, [IPV6_HOST], prefix=elsewhere, tls=False) as source, served() as server:
         api = Sdk(server)
@@ -141,6 +142,7 @@ def test_plain_http_with_a_password_over_ipv6(elsewhere, tmp_path, version):
         assert source.state() == before
 
 
+@pytest.mark.variant
 def test_load_balancer_by_name_with_forbidden_advertised_urls(elsewhere, tmp_path, version):
     with (
         Source(tmp_path, version, HOSTS, prefix=elsewhere) as source,
@@ -211,6 +213,7 @@ def test_failed_attach_names_the_cause_and_leaves_nothing(elsewhere, tmp_path, v
         assert [one["Name"] for one in cetcd(server, "list", "--output", "json")] == ["hosted"]
 
 
+@pytest.mark.variant
 def test_full_cluster_is_repaired_only_on_request(elsewhere, tmp_path, version):
     with (
         Source(tmp_path, version, HOSTS[:1], prefix=elsewhere, tls=False, flags=[f"--quota-backend-bytes={4 << 20}"]) as source,
@@ -238,6 +241,7 @@ def test_full_cluster_is_repaired_only_on_request(elsewhere, tmp_path, version):
         refused("UnsupportedOperation", lambda: api.extension("SetEtcdUser", {"InstanceId": instance, "Name": "app"}))
 
 
+@pytest.mark.variant
 def test_rebuilt_cluster_must_be_accepted_explicitly(elsewhere, tmp_path, version):
     with served() as server:
         api = Sdk(server)
@@ -250,6 +254,7 @@ def test_rebuilt_cluster_must_be_accepted_explicitly(elsewhere, tmp_path, versio
             until("the new cluster is healthy", lambda: statuses(api, instance) == ["Running"] and not problems(api, instance))
 
 
+@pytest.mark.variant
 def test_commands_of_the_guide_work(elsewhere, tmp_path, version):
     with Source(tmp_path, version, HOSTS, prefix=elsewhere) as source, served() as server:
         for line in commands("docs/guides/attach.md"):

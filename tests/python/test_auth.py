@@ -134,6 +134,7 @@ def test_auth_is_turned_on_and_off_and_the_password_changed(own_server, version,
 @pytest.mark.e2e
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("mode", MODES)
+@pytest.mark.variant
 def test_day_two_goes_on_with_auth_on(own_server, tmp_path, mode, e2e):
     if mode == "tls" and not e2e:
         pytest.skip("as `plain`, but for the way there: in the long form only")
@@ -171,6 +172,7 @@ def test_day_two_goes_on_with_auth_on(own_server, tmp_path, mode, e2e):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_what_somebody_does_by_hand_is_put_right_only_where_the_owner_asked_for_it(own_server, version, tmp_path):
     cluster = Cluster(own_server, version, tmp_path, "plain")
     for words in (("user", "add", "root:by-hand"), ("user", "grant-role", "root", "root"), ("auth", "enable")):
@@ -208,6 +210,7 @@ def test_what_somebody_does_by_hand_is_put_right_only_where_the_owner_asked_for_
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
 @pytest.mark.parametrize("mode", ["certificates", "plain"])
+@pytest.mark.variant
 def test_changes_of_auth_survive_kill_9_of_serve_at_any_moment(own_server, version, tmp_path, chance, mode, e2e):
     server = own_server
     cluster = Cluster(server, version, tmp_path, mode, 3)

@@ -112,6 +112,7 @@ def without_location(record):
         record.pop(field, None)
 
 
+@pytest.mark.variant
 def test_half_moved_bucket_loses_nothing_and_recovers(service, minio):
     service.create(minio.settings(prefix="old"))
     api, instance = service.api, service.id
@@ -143,6 +144,7 @@ def test_half_moved_bucket_loses_nothing_and_recovers(service, minio):
     service.assert_restores("first")
 
 
+@pytest.mark.variant
 def test_old_data_without_a_manifest_survives_a_start(service):
     service.create({})
     service.proved("first")
@@ -161,6 +163,7 @@ def test_old_data_without_a_manifest_survives_a_start(service):
     assert data.exists()
 
 
+@pytest.mark.variant
 def test_adopt_skips_a_snapshot_without_data(service, minio):
     service.create(minio.settings())
     instance = service.id
@@ -208,6 +211,7 @@ def test_earlier_locations_stay_readable_and_can_be_moved(service, minio):
     assert service.doctor()["State"] == "ok"
 
 
+@pytest.mark.variant
 def test_move_does_not_switch_to_a_damaged_copy(service, minio, chance):
     service.create({})
     location = service.proved("first")["Location"]
@@ -219,6 +223,7 @@ def test_move_does_not_switch_to_a_damaged_copy(service, minio, chance):
     assert minio.list(f"{PREFIX}/{service.id}/manifests/") == []
 
 
+@pytest.mark.variant
 def test_mistyped_prefix_does_not_block_restores(service, minio):
     service.create(minio.settings())
     service.proved("first")
@@ -230,6 +235,7 @@ def test_mistyped_prefix_does_not_block_restores(service, minio):
     service.assert_restores("first")
 
 
+@pytest.mark.variant
 def test_old_records_are_found_in_a_location_given_by_hand(service, minio, tmp_path):
     service.create({})
     instance = service.id
@@ -268,6 +274,7 @@ def test_invalid_bucket_names_are_refused(patient_server, version, name):
         assert "CosBucketName" in str(error) and "3 to 63" in str(error)
 
 
+@pytest.mark.variant
 def test_instance_with_a_stored_invalid_bucket_can_be_deleted(service):
     service.create({})
     instance = service.id
@@ -282,6 +289,7 @@ def test_instance_with_a_stored_invalid_bucket_can_be_deleted(service):
     assert unknown(service.api, instance)
 
 
+@pytest.mark.variant
 def test_deletion_finishes_and_reports_unreachable_backups(service, minio):
     service.create(minio.settings())
     instance = service.id
@@ -315,6 +323,7 @@ def test_wrong_credentials_are_reported_everywhere(service, minio):
     until("the instance is healthy", lambda: not problems(service.api, instance), 90)
 
 
+@pytest.mark.variant
 def test_read_only_credentials_fail_the_probe_and_still_restore(service, minio):
     service.create(minio.settings())
     service.proved("first")
@@ -327,6 +336,7 @@ def test_read_only_credentials_fail_the_probe_and_still_restore(service, minio):
     service.assert_restores("first")
 
 
+@pytest.mark.variant
 def test_probe_notices_a_missing_bucket_and_its_creation(service, minio):
     service.create(minio.settings())
     assert service.condition("BackupStorageUsable")["Holds"]
@@ -357,6 +367,7 @@ class StallingStorage(Storage):
         super()._pass(source, Stalling())
 
 
+@pytest.mark.variant
 def test_uploads_are_aborted_at_sigterm_and_after_a_crash(service, request):
     storage = StallingStorage()
     request.addfinalizer(storage.end)
@@ -385,6 +396,7 @@ def self_signed(folder, name, *options):
 
 
 @pytest.mark.parametrize("names", [["-subj", "/CN=127.0.0.1"], ["-subj", "/CN=minio", "-addext", "subjectAltName=IP:127.0.0.1"]])
+@pytest.mark.variant
 def test_self_signed_certificate_works_as_ca_file(service, tmp_path, names):
     own, other = self_signed(tmp_path, "own", *names), self_signed(tmp_path, "other", *names)
     with Minio(tls=own) as minio:

@@ -83,6 +83,7 @@ def test_snapshot_is_deleted_only_when_the_storage_confirms_it(version, tmp_path
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_hibernation_waits_until_its_backup_reads_back_intact(version, tmp_path):
     with behind_proxy(version, tmp_path) as (server, instance, _, faults):
         api = Sdk(server)

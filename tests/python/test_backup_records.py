@@ -52,6 +52,7 @@ def test_hibernated_instance_is_deleted_only_with_an_intact_backup(own_server, v
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_retention_keeps_a_good_backup_over_newer_damaged_ones(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, _, _ = made(server, version, tmp_path, 1)

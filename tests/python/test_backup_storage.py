@@ -47,6 +47,7 @@ def verified(server, instance, name):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_a_storage_that_dies_amid_snapshots_and_a_restore_leaves_the_old_or_the_new(bucket_server, storage, version, tmp_path, chance, e2e):
     server, api = bucket_server, Sdk(bucket_server)
     instance, etcd, certificates, before = three_with_data(server, api, version, tmp_path)
@@ -72,6 +73,7 @@ def test_a_storage_that_dies_amid_snapshots_and_a_restore_leaves_the_old_or_the_
 
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_a_storage_that_dies_amid_a_run_of_retention_keeps_what_is_to_be_kept(bucket_server, storage, version, tmp_path, chance, e2e):
     server, api = bucket_server, Sdk(bucket_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1)

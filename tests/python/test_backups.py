@@ -229,6 +229,7 @@ def test_a_snapshot_under_load_is_restored_in_place_and_into_a_new_instance(own_
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_a_flipped_bit_is_found_by_verify_and_by_the_proof_and_the_restore_refuses_it(own_server, version, tmp_path, chance):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1)
@@ -326,6 +327,7 @@ def tool(version):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(1800)
+@pytest.mark.variant
 def test_killing_serve_amid_a_snapshot_and_amid_a_restore_ends_in_the_old_or_the_new(own_server, version, tmp_path, chance, e2e):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates, before = three_with_data(server, api, version, tmp_path)
@@ -363,6 +365,7 @@ def whole_or_unlisted(server, instance):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_killing_a_member_amid_snapshots_ends_in_whole_ones(own_server, version, tmp_path, chance, e2e):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, 3)
@@ -383,6 +386,7 @@ def test_killing_a_member_amid_snapshots_ends_in_whole_ones(own_server, version,
 
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_killing_members_and_tools_amid_a_restore_ends_in_the_new(own_server, version, tmp_path, chance, e2e):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates, before = three_with_data(server, api, version, tmp_path)
@@ -404,6 +408,7 @@ def test_killing_members_and_tools_amid_a_restore_ends_in_the_new(own_server, ve
 
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_killing_serve_amid_a_run_of_retention_keeps_what_is_to_be_kept(own_server, version, tmp_path, chance, e2e):
     server, api = own_server, Sdk(own_server)
     instance, _, _ = made(server, version, tmp_path, 1)
@@ -469,6 +474,7 @@ def unknown(api, instance):
     return False
 
 
+@pytest.mark.variant
 def test_backups_go_with_their_instance_where_that_was_asked_for(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, _, _ = made(server, version, tmp_path, 1)
@@ -483,6 +489,7 @@ def test_backups_go_with_their_instance_where_that_was_asked_for(own_server, ver
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_backups_outlive_the_service_s_database_where_the_master_key_is_kept(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1)

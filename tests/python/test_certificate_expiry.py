@@ -60,6 +60,7 @@ def test_a_downloaded_certificate_warns_until_it_is_downloaded_again(version):
 
 @pytest.mark.timeout(300)
 @pytest.mark.waits(45)
+@pytest.mark.variant
 def test_three_members_recover_after_their_ca_expired(version, tmp_path):
     lifetimes = {"CETCD_CERTIFICATES_LEAF_SECONDS": "45", "CETCD_CERTIFICATES_AUTHORITY_SECONDS": "45"}
     with Server(lifetimes) as server:

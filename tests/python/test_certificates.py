@@ -62,6 +62,7 @@ short_lived_server = server_fixture({"CETCD_CERTIFICATES_LEAF_SECONDS": "90", "C
 
 
 @pytest.mark.timeout(400)
+@pytest.mark.variant
 def test_certificates_are_renewed_in_time_without_a_restart_and_without_a_refused_connection(short_lived_server, version, tmp_path):
     server = short_lived_server
     instance, etcd, certificates = made(server, version, tmp_path)
@@ -89,6 +90,7 @@ def test_certificates_are_renewed_in_time_without_a_restart_and_without_a_refuse
 
 @pytest.mark.timeout(400)
 @pytest.mark.waits(105)
+@pytest.mark.variant
 def test_a_control_plane_that_was_away_until_all_had_ended_renews_and_goes_on(short_lived_server, version, tmp_path):
     server = short_lived_server
     instance, etcd, certificates = made(server, version, tmp_path)
@@ -170,6 +172,7 @@ def test_a_rotation_refuses_nobody_who_holds_the_former_or_the_new_credentials(o
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_a_client_that_read_its_ca_once_and_renews_its_certificate_goes_on_after_the_overlap(own_server, version, tmp_path):
     api = Sdk(own_server)
     instance, etcd, former = made(own_server, version, tmp_path, size=1)
@@ -191,6 +194,7 @@ def test_a_client_that_read_its_ca_once_and_renews_its_certificate_goes_on_after
 @pytest.mark.e2e
 @pytest.mark.measured
 @pytest.mark.timeout(1800)
+@pytest.mark.variant
 def test_ten_rotations_hardly_keep_a_client_waiting(own_server, version, tmp_path, e2e):
     if not e2e:
         pytest.skip("ten rotations, measured: in the long form only")
@@ -223,6 +227,7 @@ def test_ten_rotations_hardly_keep_a_client_waiting(own_server, version, tmp_pat
 
 
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_rotations_survive_kill_9_of_serve_at_any_moment(own_server, version, tmp_path, chance, e2e):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path)

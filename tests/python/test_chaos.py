@@ -183,6 +183,7 @@ class Day:
 
 @pytest.mark.e2e
 @pytest.mark.timeout(1800)
+@pytest.mark.variant
 def test_no_fault_amid_any_change_loses_or_reorders_what_was_acknowledged(cut_server, cut, tmp_path, chance, e2e):
     way = versions_on_the_way() if e2e else versions_on_the_way()[-2:]
     for turn in range(ROUNDS if e2e else 1):
@@ -207,6 +208,7 @@ def zone_numbers(server, instance):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_a_member_cut_from_its_peers_is_waited_for_and_nothing_is_lost(cut_server, cut, version, tmp_path, chance):
     instance, etcd, certificates = made(cut_server, version, tmp_path)
     before = member_processes(cut_server, instance)

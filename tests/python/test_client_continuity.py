@@ -40,6 +40,7 @@ def test_token_from_before_a_restore_is_refused_at_once(own_server, version, tmp
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_slow_requests_survive_a_rolling_restart(own_server, tmp_path):
     instance, etcd, certificates = made(own_server, "v3.5.16", tmp_path, size=3)
     failures, answers, over = [], [], threading.Event()
@@ -67,6 +68,7 @@ def test_slow_requests_survive_a_rolling_restart(own_server, tmp_path):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_learners_are_promoted_through_the_leader(own_server, tmp_path):
     cluster = Cluster(own_server, "v3.5.16", tmp_path, "certificates", size=3)
     cluster.change(EnableAuth=True, Password=PASSWORD)
@@ -79,6 +81,7 @@ def test_learners_are_promoted_through_the_leader(own_server, tmp_path):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_lease_checkpoints_are_on_until_turned_off(own_server, version, tmp_path):
     instance, _, _ = made(own_server, version, tmp_path, size=1)
 
@@ -92,6 +95,7 @@ def test_lease_checkpoints_are_on_until_turned_off(own_server, version, tmp_path
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_endpoint_out_of_file_descriptors_is_reported(own_server, version, tmp_path):
     instance, etcd, certificates = made(own_server, version, tmp_path, size=1)
     api, (endpoint,) = Sdk(own_server), own_server.processes("endpoint")

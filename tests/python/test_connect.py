@@ -101,6 +101,7 @@ def running_vault(client, storage):
 
 
 @pytest.mark.waits(90)
+@pytest.mark.variant
 def test_remote_etcdctl_and_vault_survive_every_change(guide_server, client, versions, tmp_path):
     create, variables, use, changes, narrow, close = (text for language, text in blocks(GUIDE) if language == "sh")
     programs = guide_server.home / "bin"

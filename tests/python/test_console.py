@@ -71,12 +71,14 @@ def test_a_life_by_the_console(server, version, e2e):
 @pytest.mark.e2e
 @pytest.mark.alone
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_a_list_of_five_hundred(server, version, e2e):
     visit(server, version, "many.test.js", long=e2e)
 
 
 @pytest.mark.e2e
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_attach_migrate_and_release_by_the_console(version, tmp_path):
     port, archive = free_port(), tmp_path / "release.tar"
     with (

@@ -25,6 +25,7 @@ def address_from(port):
 
 
 @pytest.mark.skipif(not PROGRAMS, reason="CETCD_TEST_KUBE=$(scripts/test-env kube) names the programs")
+@pytest.mark.variant
 def test_coredns_answers_with_a_record_in_an_instance(server, version, tmp_path):
     (instance, etcd, _), port = made(server, version, tmp_path, 1), free_port()
     cetcd(server, "credentials", "issue", instance, "--user", "coredns", "--write", str(tmp_path / "coredns-etcd"))

@@ -142,6 +142,7 @@ def _refused_upgrades(api, instance, old):
     refused("ResourceNotFound", lambda: api.call("UpgradeEtcdInstance", {"InstanceId": "etcd-00000000", "EtcdVersion": old}))
 
 
+@pytest.mark.variant
 def test_an_instance_that_does_not_run_whole_is_not_upgraded(own_server, tmp_path):
     server, api = own_server, Sdk(own_server)
     old, new = upgrade_path()
@@ -205,6 +206,7 @@ def test_a_change_of_configuration_loses_no_write(own_server, version, tmp_path,
 
 
 @pytest.mark.e2e
+@pytest.mark.variant
 def test_an_instance_config_is_taken_with_its_size(own_server, version, tmp_path, e2e):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1)
@@ -220,6 +222,7 @@ def test_an_instance_config_is_taken_with_its_size(own_server, version, tmp_path
 @pytest.mark.e2e
 @pytest.mark.measured
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_a_move_to_other_subnets_loses_no_write(own_server, version, tmp_path, e2e):
     server, api = own_server, Sdk(own_server)
     # The quick form moves the only member; the long one moves three to and fro.
@@ -350,6 +353,7 @@ class Changing:
 
 @pytest.mark.e2e
 @pytest.mark.timeout(1200)
+@pytest.mark.variant
 def test_changes_survive_kill_9_of_serve_at_any_moment(own_server, version, tmp_path, chance, e2e):
     server, rounds, span = own_server, 10 if e2e else 2, 6.0
     for turn in range(rounds):
@@ -371,6 +375,7 @@ def test_changes_survive_kill_9_of_serve_at_any_moment(own_server, version, tmp_
 
 @pytest.mark.e2e
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_a_deletion_amid_a_change_leaves_nothing(own_server, version, tmp_path, chance, e2e):
     server, api = own_server, Sdk(own_server)
     for turn in range(10 if e2e else 1):
@@ -408,6 +413,7 @@ def server_with_a_broken_version(tmp_path):
 
 
 @pytest.mark.skipif("v3.5.16" not in installed_versions(), reason="v3.5.16 is not installed")
+@pytest.mark.variant
 def test_a_version_that_does_not_start_is_given_up_and_its_member_put_back(server_with_a_broken_version, tmp_path):
     server, api = server_with_a_broken_version, Sdk(server_with_a_broken_version)
     instance, etcd, certificates = made(server, "v3.5.16", tmp_path, size=3)

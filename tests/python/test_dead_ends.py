@@ -50,6 +50,7 @@ def until_suggested(api, instance, command):
     return command.split()[1:]
 
 
+@pytest.mark.variant
 def test_restore_ends_a_rotation_that_lost_all_data(patient_server, version, tmp_path):
     server, api = patient_server, Sdk(patient_server)
     instance, etcd, certificates = made(server, version, tmp_path, 1)
@@ -84,6 +85,7 @@ def test_resize_accepts_the_root_password_that_it_awaits(patient_server, version
     cluster.guarded_by(PASSWORD)
 
 
+@pytest.mark.variant
 def test_new_instance_with_a_damaged_snapshot_fails_and_is_deleted(patient_server, version, tmp_path, chance):
     server, api = patient_server, Sdk(patient_server)
     source, _, _ = made(server, version, tmp_path, 1)
@@ -100,6 +102,7 @@ def test_new_instance_with_a_damaged_snapshot_fails_and_is_deleted(patient_serve
     wait_until_gone(api, new)
 
 
+@pytest.mark.variant
 def test_failed_download_ends_create_and_binaries_resume_it(offline_server, version, tmp_path):
     server, api = offline_server, Sdk(offline_server)
     error = cetcd(server, "create", "offline", "--size", "1", "--version", version, code=1)
@@ -113,6 +116,7 @@ def test_failed_download_ends_create_and_binaries_resume_it(offline_server, vers
     assert [task["LifeState"] for task in tasks_of(api, instance) if task["TaskType"] == "create_instance"] == ["done", "failed"]
 
 
+@pytest.mark.variant
 def test_expiry_does_not_end_a_pause(isolating_server, version, tmp_path):
     server, api = isolating_server, Sdk(isolating_server)
     instance, _, _ = made(server, version, tmp_path, 1, **PREPAID)

@@ -218,6 +218,7 @@ def damage(file):
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_all_restores_each_lost_instance_from_its_newest_usable_snapshot(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instances = {name: made(server, version, tmp_path / name, 1, name=name) for name in ("bare", "lost", "alive")}
@@ -249,6 +250,7 @@ def test_all_restores_each_lost_instance_from_its_newest_usable_snapshot(own_ser
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_all_covers_other_accounts_and_regions_and_continues_after_an_interruption(own_server, version, tmp_path):
     server = own_server
     tenant = cetcd(server, "account", "create", "tenant", "-o", "json")
@@ -279,6 +281,7 @@ def test_all_covers_other_accounts_and_regions_and_continues_after_an_interrupti
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_all_keeps_a_survivor_and_latest_falls_back_for_a_new_instance(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, files = made(server, version, tmp_path, 3, name="orders")

@@ -118,6 +118,7 @@ def test_the_only_right_copy_is_reported_kept_and_restored(tmp_path):
         assert set(cluster.values()) == {"kept"} and not cluster.inconsistency()
 
 
+@pytest.mark.variant
 def test_passwords_are_guarded_between_3_4_and_3_5(tmp_path):
     first, waiting, hold = tmp_path / "first", tmp_path / "waiting", tmp_path / "hold"
     hold.touch()

@@ -106,6 +106,7 @@ def truncate_the_database(member):
     ],
     ids=["bad-page", "empty-wal", "wal-checksum", "truncated-database"],
 )
+@pytest.mark.variant
 def test_follower_with_damaged_files_is_replaced(own_server, version, tmp_path, damage, finding):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path)
@@ -133,6 +134,7 @@ def test_follower_with_damaged_files_is_replaced(own_server, version, tmp_path, 
             assert client.prefix("kept/") == KEYS
 
 
+@pytest.mark.variant
 def test_follower_whose_port_is_taken_keeps_its_data(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path)
@@ -165,6 +167,7 @@ def freeze_until_restarted(server, instance, member):
 
 
 @pytest.mark.e2e
+@pytest.mark.variant
 def test_frozen_follower_is_restarted(own_server, version, tmp_path):
     instance, etcd, certificates = made(own_server, version, tmp_path)
     victim = a_follower(own_server, instance, certificates)
@@ -226,6 +229,7 @@ def expect_no_restart(api, instance, directory, status, e2e):
 
 
 @pytest.mark.e2e
+@pytest.mark.variant
 def test_busy_member_is_not_restarted(slow_server, version, tmp_path, e2e):
     instance, _, certificates = made(slow_server, version, tmp_path)
     victim = a_follower(slow_server, instance, certificates)
@@ -235,6 +239,7 @@ def test_busy_member_is_not_restarted(slow_server, version, tmp_path, e2e):
 
 
 @pytest.mark.e2e
+@pytest.mark.variant
 def test_learner_receiving_the_database_is_not_restarted(slow_server, version, tmp_path, e2e):
     api = Sdk(slow_server)
     instance, _, _ = made(slow_server, version, tmp_path, 1)

@@ -38,6 +38,7 @@ def planned_changes(newer, e2e):
 @pytest.mark.e2e
 @pytest.mark.alone  # a starved leader loses its leadership, which fails puts without any change
 @pytest.mark.timeout(3600)
+@pytest.mark.variant
 def test_no_put_of_24_go_clients_fails_in_any_planned_change(own_server, tmp_path, e2e):
     server, api, program = own_server, Sdk(own_server), prepared("go-clients")
     path = newest("3.5") + newest("3.6")

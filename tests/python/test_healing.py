@@ -52,6 +52,7 @@ def kept(endpoint, certificates, writer, before):
 @pytest.mark.e2e
 @pytest.mark.alone
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_a_quorum_that_is_lost_for_good_is_gone_on_without_where_that_is_set(automatic_server, version, tmp_path):
     server, api = automatic_server, Sdk(automatic_server)
     instance, etcd, certificates = made(server, version, tmp_path)
@@ -177,6 +178,7 @@ def a_follower(server, instance, certificates):
 @pytest.mark.e2e
 @pytest.mark.timeout(400)
 @pytest.mark.waits(60)
+@pytest.mark.variant
 def test_a_follower_whose_database_was_changed_is_quarantined_and_replaced(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path)

@@ -28,6 +28,7 @@ def checks(server):
 
 
 @pytest.mark.parametrize("source", ["file", "variables", "aws-variables"])
+@pytest.mark.variant
 def test_host_commands_use_the_settings_of_the_service(minio, version, tmp_path, source):
     given = minio.settings(prefix=source)
     url, key, secret = (given[f"CETCD_BACKUP_{name}"] for name in ("URL", "ACCESS_KEY_ID", "SECRET_ACCESS_KEY"))
@@ -93,6 +94,7 @@ def test_a_deleted_instance_is_restored_by_its_last_name(own_server, version, tm
         assert instance in refusal and new in refusal
 
 
+@pytest.mark.variant
 def test_an_adopted_instance_is_restored_with_its_own_settings(own_server, version, tmp_path):
     instance = with_a_snapshot(own_server, version, tmp_path)
     (tmp_path / "key").write_bytes((own_server.data_dir / "master.key").read_bytes())

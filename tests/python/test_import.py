@@ -125,6 +125,7 @@ def pack(form, source, path):
 
 
 @pytest.mark.parametrize("form", ["db", "directory", "gzip", "zip", "tar"])
+@pytest.mark.variant
 def test_every_form_is_detected_by_content(patient_server, source, form, tmp_path):
     api, result = Sdk(patient_server), imported(patient_server, pack(form, source, tmp_path / "file.bin"))
     expect_same_keys(api, result, source.keys, tmp_path)
@@ -132,6 +133,7 @@ def test_every_form_is_detected_by_content(patient_server, source, form, tmp_pat
     delete(api, result)
 
 
+@pytest.mark.variant
 def test_standard_input_is_imported(patient_server, source, tmp_path):
     command = [BINARY, "snapshot", "import", "-", "--new", "piped", "--size", "1", "--output", "json"]
     done = subprocess.run(
@@ -143,6 +145,7 @@ def test_standard_input_is_imported(patient_server, source, tmp_path):
     delete(api, result)
 
 
+@pytest.mark.variant
 def test_users_are_kept_and_alarms_cleared_in_each_version(patient_server, version, e2e, chance, tmp_path):
     api = Sdk(patient_server)
     for each in newest_of_each_line() if e2e else [version]:
@@ -229,6 +232,7 @@ def test_bad_files_are_refused_and_leave_nothing(own_server, source, version, tm
     expect_nothing(own_server)
 
 
+@pytest.mark.variant
 def test_interrupted_uploads_leave_nothing(own_server, source):
     half_uploaded(own_server, source).close()
     expect_nothing(own_server)
@@ -243,6 +247,7 @@ def test_interrupted_uploads_leave_nothing(own_server, source):
     expect_nothing(own_server)
 
 
+@pytest.mark.variant
 def test_full_disk_refuses_the_import(source):
     with server_with_mount("2g", "backup-work", NO_RATE_LIMIT) as (server, folder):
         leave_free(folder, 1_000_000)
@@ -250,6 +255,7 @@ def test_full_disk_refuses_the_import(source):
         expect_nothing(server)
 
 
+@pytest.mark.variant
 def test_unreachable_storage_refuses_the_import(source, tmp_path, request):
     storage = Storage()
     request.addfinalizer(storage.end)
@@ -292,6 +298,7 @@ def test_upload_needs_a_ticket_and_the_right_to_create(own_server, source):
     assert "already used" in upload(own_server, once, data)["Error"]["Message"]
 
 
+@pytest.mark.variant
 def test_any_replica_takes_the_upload(source, version, tmp_path):
     with replicated(tmp_path, version) as (servers, _):
         asked, receiving = but(servers, leader(servers))

@@ -54,6 +54,7 @@ def test_value_of_five_megabytes_is_read(cluster, client):
     assert (key["ValueSize"], key["Truncated"]) == (5_000_000, True)
 
 
+@pytest.mark.variant
 def test_lease_with_fifty_thousand_keys_is_listed(cluster, client, lease):
     keys = [f"/many/{number:094}" for number in range(50_000)]
     for start in range(0, len(keys), 1000):
@@ -74,6 +75,7 @@ def test_key_list_shows_leases(cluster, client, lease):
     assert (first["Count"], second["Next"]) == (5, None)
 
 
+@pytest.mark.variant
 def test_long_keys_shorten_the_page_and_an_oversized_lease_is_named(cluster, client, lease):
     for number in range(65):
         client.put_leased([f"/long/{number:02}".ljust(MIB, "k")], lease)
@@ -85,6 +87,7 @@ def test_long_keys_shorten_the_page_and_an_oversized_lease_is_named(cluster, cli
     assert refusal.value.code == "ResponseSizeLimitExceeded"
 
 
+@pytest.mark.variant
 def test_role_with_five_megabytes_of_permissions_is_listed(cluster, client):
     client.add_role("wide", [letter * MIB for letter in "abcde"])
     [role] = [role for role in cluster.call("DescribeEtcdRoles")["Roles"] if role["Name"] == "wide"]

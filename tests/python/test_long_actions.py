@@ -67,6 +67,7 @@ def leader_of(server, instance, certificates):
     raise AssertionError("the cluster has no leader")
 
 
+@pytest.mark.variant
 def test_killed_leader_is_restarted_during_a_frozen_defragmentation(cluster):
     server, instance, endpoint, certificates = cluster
     api, leader = Sdk(server), leader_of(server, instance, certificates)
@@ -83,6 +84,7 @@ def test_killed_leader_is_restarted_during_a_frozen_defragmentation(cluster):
         until("the frozen member is restarted too", lambda: member_processes(server, instance).get(name, frozen) != frozen, 30)
 
 
+@pytest.mark.variant
 def test_connected_clients_keep_writing_during_a_defragmentation(cluster):
     server, instance, endpoint, certificates = cluster
     with contextlib.ExitStack() as stack:
@@ -95,6 +97,7 @@ def test_connected_clients_keep_writing_during_a_defragmentation(cluster):
     assert [writer.failures for writer in writers] == [[], [], []]
 
 
+@pytest.mark.variant
 def test_defragmentation_waits_for_a_running_snapshot(cluster):
     server, instance, *_ = cluster
     api, members = Sdk(server), member_processes(server, instance).values()

@@ -4,6 +4,7 @@ import json
 import socket
 from pathlib import Path
 
+import pytest
 from support.changes import SteadyWriter, tasks_of, until_idle
 from support.clients import Sdk
 from support.etcd import Client, etcdctl
@@ -52,14 +53,17 @@ def changes_urls(server, version, directory, size):
     assert any("member update" in event.get("Reason", "") for event in told), told
 
 
+@pytest.mark.variant
 def test_peer_urls_that_a_person_changed_are_put_back_and_no_member_is_touched(patient_server, version, tmp_path):
     changes_urls(patient_server, version, tmp_path, 3)
 
 
+@pytest.mark.variant
 def test_the_only_member_goes_on_when_a_person_changes_its_peer_url(patient_server, version, tmp_path):
     changes_urls(patient_server, version, tmp_path, 1)
 
 
+@pytest.mark.variant
 def test_a_voter_that_a_person_added_and_never_started_is_removed(patient_server, version, tmp_path):
     api = Sdk(patient_server)
     instance, etcd, certificates = made(patient_server, version, tmp_path)
@@ -110,6 +114,7 @@ def listening(host, port):
         return None
 
 
+@pytest.mark.variant
 def test_five_members_shrink_to_three_though_two_cannot_start(own_server, version, tmp_path):
     api = Sdk(own_server)
     instance, etcd, certificates = made(own_server, version, tmp_path, 5)
@@ -136,6 +141,7 @@ def test_five_members_shrink_to_three_though_two_cannot_start(own_server, versio
         client.put("after", "it")
 
 
+@pytest.mark.variant
 def test_an_alarm_over_equal_data_is_disarmed_while_clients_go_on_writing(patient_server, version, tmp_path):
     api = Sdk(patient_server)
     instance, etcd, certificates = made(patient_server, version, tmp_path)

@@ -1,5 +1,6 @@
 """What members' metrics say, from the service's own memory, as charts take it."""
 
+import pytest
 from support.changes import SteadyWriter
 from support.clients import Sdk
 from support.life import refused
@@ -53,6 +54,7 @@ def test_every_member_has_its_metrics_and_a_dead_one_is_named(quick_server, vers
         api.extension("ResumeEtcdInstance", {"InstanceId": instance})
 
 
+@pytest.mark.variant
 def test_metrics_survive_a_restart_and_a_damaged_history_file(quick_server, version, tmp_path):
     server = quick_server
     instance, _, _ = made(server, version, tmp_path, 1)

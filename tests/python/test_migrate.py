@@ -125,6 +125,7 @@ def test_three_members_move_without_losing_a_write_or_an_event(elsewhere, tmp_pa
         until("the source's members have exited", lambda: all(process.poll() is not None for process in source.processes.values()))
 
 
+@pytest.mark.variant
 def test_cut_link_and_abort_leave_the_source_as_it_was(elsewhere, tmp_path, version):
     with Source(tmp_path, version, HOSTS, prefix=elsewhere) as source, served() as server:
         api = Sdk(server)
@@ -151,6 +152,7 @@ def test_cut_link_and_abort_leave_the_source_as_it_was(elsewhere, tmp_path, vers
         nothing_left(server, instance)
 
 
+@pytest.mark.variant
 def test_one_member_with_authentication_and_a_supplied_certificate(elsewhere, tmp_path, version):
     with Source(tmp_path / "source", version, HOSTS[:1], prefix=elsewhere) as source, served() as server:
         api, pki = Sdk(server), source.pki
@@ -182,6 +184,7 @@ def test_one_member_with_authentication_and_a_supplied_certificate(elsewhere, tm
         assert (process.flag("max-request-bytes"), process.flag("max-txn-ops")) == ("2000000", "256")
 
 
+@pytest.mark.variant
 def test_learner_that_the_source_cannot_reach_gets_no_vote(elsewhere, tmp_path, version):
     with Source(tmp_path, version, HOSTS[:2], prefix=elsewhere) as source, served() as server:
         api = Sdk(server)
@@ -212,6 +215,7 @@ def test_learner_that_the_source_cannot_reach_gets_no_vote(elsewhere, tmp_path, 
         assert source.state() == before
 
 
+@pytest.mark.variant
 def test_preflight_refuses_and_changes_nothing(elsewhere, tmp_path, version):
     other = Pki(tmp_path / "other", HOSTS)
     with served() as server:
@@ -237,6 +241,7 @@ def test_preflight_refuses_and_changes_nothing(elsewhere, tmp_path, version):
             assert "snapshot import" in cetcd(server, *start, *foreign, code=3)
 
 
+@pytest.mark.variant
 def test_backup_of_a_source_with_a_missing_version_is_restore_tested(tmp_path):
     patches = [version for version in installed_versions() if version.startswith("v3.5.")]
     (tmp_path / "versions").mkdir()
@@ -250,6 +255,7 @@ def test_backup_of_a_source_with_a_missing_version_is_restore_tested(tmp_path):
         cetcd(server, "migrate", "abort", "prod")
 
 
+@pytest.mark.variant
 def test_store_from_before_the_migration_reports_the_hosted_members(tmp_path, version):
     with Source(tmp_path / "source", version, ["127.0.0.1"], ports=(free_port(), free_port())) as source, served() as server:
         api, instance = Sdk(server), attach(server, source)
@@ -266,6 +272,7 @@ def test_store_from_before_the_migration_reports_the_hosted_members(tmp_path, ve
         assert "migration started after the copy" in printed
 
 
+@pytest.mark.variant
 def test_commands_of_the_guide_work(elsewhere, tmp_path, version, e2e):
     with Source(tmp_path, version, HOSTS if e2e else HOSTS[:1], prefix=elsewhere) as source, served() as server:
         instance = attach(server, source)

@@ -111,6 +111,7 @@ def test_manually_removed_learner_joins_again(tmp_path, version):
         assert "HistoryKept" not in problems(api, instance)
 
 
+@pytest.mark.variant
 def test_forced_abort_leaves_a_reachable_source_its_quorum(tmp_path, version):
     with migrating(tmp_path, version, 3) as (source, server, api, instance):
         source.kill(2)

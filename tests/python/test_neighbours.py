@@ -64,6 +64,7 @@ def test_a_strangers_process_with_a_members_marker_does_not_keep_it_down(cluster
 
 
 @needs_own_members
+@pytest.mark.variant
 def test_scripts_end_what_serve_started_and_no_strangers_process(cluster):
     server, instance, _, _ = cluster
     folder = server.data_dir / "runtime/members" / instance / "0"
@@ -74,6 +75,7 @@ def test_scripts_end_what_serve_started_and_no_strangers_process(cluster):
     assert set(filter(None, found)) == ours
 
 
+@pytest.mark.variant
 def test_scripts_end_the_member_of_a_restore_test_that_a_killed_serve_left(tmp_path):
     folder = tmp_path / "drills/drill-left"
     folder.mkdir(parents=True)
@@ -99,6 +101,7 @@ def test_make_down_refuses_the_clusters_of_another_checkout(tmp_path):
     assert (here / ".cetcd").exists() and (there / ".cetcd").exists()
 
 
+@pytest.mark.variant
 def test_an_endpoint_process_that_is_stopped_is_replaced_and_reported(cluster):
     server, instance, endpoint, certificates = cluster
     until("clients are served", lambda: writes(endpoint, certificates))  # one try has a second only
@@ -120,6 +123,7 @@ def test_an_endpoint_process_that_is_stopped_is_replaced_and_reported(cluster):
     assert raised(), api.extension("DescribeEtcdEvents", {"InstanceId": instance})
 
 
+@pytest.mark.variant
 def test_one_address_that_takes_all_connections_keeps_no_other_out(own_server, version, tmp_path):
     """Neither by connections that it never uses, nor is the other way: what was connected before goes on."""
     server = own_server

@@ -1,11 +1,12 @@
 """Analyzing the data of a real kube-apiserver."""
 
+import pytest
 from support.apiserver import apiserver
 from support.command import cetcd
 from support.imports import Source
 from support.light_bed import needs_light_bed
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 
 
 def test_objects_are_grouped_by_resource_and_namespace(own_server, version, tmp_path):

@@ -10,7 +10,7 @@ from support.kubectl import CHART
 from support.light_bed import needs_light_bed
 from support.prometheus import programs
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 OWN_SECRETS = {"masterKeySecret": "key", "tlsSecret": "api"}
 ETCD = {"kind": "etcd", "clientSecret": "client", "peerSecret": "peer"}
 BUCKET = {"backup": {"url": "s3://backups/cetcd"}}

@@ -10,7 +10,7 @@ from support.light_bed import VERSION, needs_light_bed
 from support.members import health
 from support.waiting import until
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 
 
 @pytest.fixture

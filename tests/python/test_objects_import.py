@@ -1,11 +1,12 @@
 """Importing the data of a real kube-apiserver."""
 
+import pytest
 from support.apiserver import apiserver
 from support.clients import Sdk
 from support.imports import Source, expect_same_keys, imported, keys_of
 from support.light_bed import needs_light_bed
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 
 
 def test_data_of_a_kube_apiserver_is_imported(own_server, version, tmp_path):

@@ -2,6 +2,7 @@
 
 import subprocess
 
+import pytest
 from support.apiserver import apiserver
 from support.clients import Sdk
 from support.command import cetcd
@@ -13,7 +14,7 @@ from support.source import Source
 from support.waiting import until
 from test_attach import served
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 
 
 def test_api_server_keeps_its_objects_and_its_watch(version, tmp_path):

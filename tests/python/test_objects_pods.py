@@ -13,7 +13,7 @@ from support.light_bed import VERSION, needs_light_bed
 from support.members import health
 from support.waiting import until
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 NETWORK = {"id": "vpc-abcd1234", "namespace": "etcd", "subnets": [{"id": SUBNETS[0], "zone": 1}]}
 DEDICATED = {"key": "dedicated", "operator": "Exists"}
 

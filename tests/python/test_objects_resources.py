@@ -8,7 +8,7 @@ from support.light_bed import VERSION, needs_light_bed
 from support.resources import Resources
 from support.waiting import until
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 SERVED = ("shop", "blog", "doomed")
 SMALL = {"version": VERSION, "size": 1, "deletionPolicy": "Delete"}
 UNKNOWN = "etcd-zzzz9999"

@@ -17,7 +17,7 @@ from support.replicas import url_of
 from support.server import BINARY, Server, free_port
 from support.waiting import until
 
-pytestmark = needs_light_bed
+pytestmark = [*needs_light_bed, pytest.mark.variant]
 
 
 class Release:

@@ -29,6 +29,7 @@ def members(server, instance):
     return cetcd(server, "members", instance, "--output", "json")
 
 
+@pytest.mark.variant
 def test_members_restart_on_request_and_no_write_is_lost(cluster):
     server, instance, endpoint, certificates = cluster
     with SteadyWriter([endpoint], certificates) as writer:
@@ -90,6 +91,7 @@ def test_logs_events_and_the_list_are_followed(cluster):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_an_instance_is_patched_in_its_own_window_after_a_restore_test(own_server):
     server, api = own_server, Sdk(own_server)
     patches = [version for version in installed_versions() if version.startswith("v3.5.")]

@@ -23,6 +23,7 @@ def first_put(endpoint, certificates, begun):
 @pytest.mark.e2e
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("size", [3, 5])
+@pytest.mark.variant
 def test_a_cluster_whose_members_all_end_or_are_restored_takes_writes_again_within_seconds(own_server, version, tmp_path, size):
     server, api = own_server, Sdk(own_server)
     instance, etcd, certificates = made(server, version, tmp_path, size)

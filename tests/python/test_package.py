@@ -36,6 +36,7 @@ def packed(tmp_path_factory):
     return folder, folder / "root"
 
 
+@pytest.mark.variant
 def test_the_installed_service_ends_alone(packed):
     unit = configparser.ConfigParser(strict=False, interpolation=None)
     unit.optionxform = str
@@ -47,6 +48,7 @@ def test_the_installed_service_ends_alone(packed):
     assert (packed[1] / command[0].lstrip("/")).exists() and (packed[1] / command[-1].lstrip("/")).exists()
 
 
+@pytest.mark.variant
 def test_systemd_takes_the_unit_as_it_is(packed):
     if not shutil.which("systemd-analyze"):
         pytest.skip("systemd-analyze is not on this machine")
@@ -60,6 +62,7 @@ def test_systemd_takes_the_unit_as_it_is(packed):
     assert not told, done.stderr
 
 
+@pytest.mark.variant
 def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path):
     root = packed[1]
     told = subprocess.run([str(root / "usr/bin/cetcd"), "--version"], capture_output=True, text=True, check=True).stdout
@@ -72,12 +75,14 @@ def test_the_installed_program_runs_with_the_installed_settings(packed, tmp_path
     assert sums.returncode == 0, sums.stdout + sums.stderr
 
 
+@pytest.mark.variant
 def test_lintian_reports_no_errors(packed):
     (package,) = packed[0].glob("*.deb")
     done = subprocess.run([prepared("lintian"), "--fail-on", "error", package], capture_output=True, text=True, check=False)
     assert done.returncode == 0, done.stdout + done.stderr
 
 
+@pytest.mark.variant
 def test_only_the_tarball_has_a_readme_at_its_top(packed):
     (tarball,) = packed[0].glob("*.tar.gz")
     with tarfile.open(tarball) as archive:
@@ -97,6 +102,7 @@ def with_stubs(folder, **scripts):
 
 
 @pytest.mark.parametrize(("previous", "action"), [("", "enable"), ("0.0.1", "update-state")])
+@pytest.mark.variant
 def test_only_the_first_installation_enables_the_service(tmp_path, previous, action):
     record = f'echo "${{0##*/}} $*" >>{tmp_path}/calls'
     environment = with_stubs(tmp_path / "bin", getent="true", systemctl=record, deb_systemd_helper=record, deb_systemd_invoke=record)
@@ -106,6 +112,7 @@ def test_only_the_first_installation_enables_the_service(tmp_path, previous, act
 
 
 @pytest.mark.parametrize(("systemd", "result", "released"), [(257, "success", False), (257, "resources", True), (258, "success", True)])
+@pytest.mark.variant
 def test_controllers_are_released_only_if_systemd_needs_it(packed, tmp_path, systemd, result, released):
     unit = tmp_path / "cetcd.service"
     deepest_first = [unit / "cetcd/0123456789abcdef", unit / "cetcd", unit]
@@ -119,11 +126,13 @@ def test_controllers_are_released_only_if_systemd_needs_it(packed, tmp_path, sys
     assert written == {"-cpu -io -memory\n" if released else "cpu io memory\n"}
 
 
+@pytest.mark.variant
 def test_the_same_program_gives_the_same_packages(packed, tmp_path):
     pack(BINARY, tmp_path)
     assert (tmp_path / "SHA256SUMS").read_text() == (packed[0] / "SHA256SUMS").read_text()
 
 
+@pytest.mark.variant
 def test_the_sbom_names_what_is_shipped_and_nothing_that_only_tests_use(packed):
     components = json.loads((packed[1] / "usr/share/doc/cetcd/sbom.cdx.json").read_text())["components"]
     names = {one["purl"].rpartition("@")[0] for one in components}
@@ -162,6 +171,7 @@ def in_container(packed, tmp_path):
             subprocess.run([*runc, "delete", "--force", name], check=False)
 
 
+@pytest.mark.variant
 def test_a_container_of_the_image_runs_a_cluster(in_container):
     for command in ("create orders", "ctl orders -- put hello world", "ctl orders -- get hello"):
         said = subprocess.run([*in_container, "cetcd", *command.split()], check=True, stdout=subprocess.PIPE, text=True, timeout=60).stdout
@@ -197,6 +207,7 @@ def under_systemd(tmp_path, e2e):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_clusters_continue_while_systemd_stops_downgrades_and_upgrades_the_service(under_systemd, tmp_path, version):
     if former := os.environ.get("CETCD_TEST_FORMER_DIST"):
         shutil.copytree(former, tmp_path / "former")
@@ -209,6 +220,7 @@ def test_clusters_continue_while_systemd_stops_downgrades_and_upgrades_the_servi
 
 
 @pytest.mark.e2e
+@pytest.mark.variant
 def test_upgrade_keeps_a_disabled_service_disabled(under_systemd, packed, tmp_path):
     (package,) = packed[0].glob("*.deb")
     shutil.copy(package, tmp_path / "cetcd.deb")

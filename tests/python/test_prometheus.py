@@ -170,6 +170,7 @@ def test_the_dashboards_hold_to_the_schemas_of_grafana():
 
 
 @pytest.mark.timeout(420)
+@pytest.mark.variant
 def test_every_expression_of_rules_and_dashboards_has_data_from_a_live_cluster(watching_server, version):
     server, api = watching_server, Sdk(watching_server)
     for rules in sorted((ROOT / "deploy/prometheus/rules").glob("*.yml")):
@@ -190,6 +191,7 @@ def test_every_expression_of_rules_and_dashboards_has_data_from_a_live_cluster(w
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_who_watches_is_chosen_by_the_command_line(watching_server, version, tmp_path):
     server, api = watching_server, Sdk(watching_server)
     instance = api.call("CreateEtcdInstance", creation(version, 1))["InstanceId"]
@@ -210,6 +212,7 @@ def test_who_watches_is_chosen_by_the_command_line(watching_server, version, tmp
     assert {path.name for path in (tmp_path / "here").iterdir()} == {"cetcd.yml", "etcd.yml", "fleet.json", "instance.json", "service.json"}
 
 
+@pytest.mark.variant
 def test_grafana_password_is_passed_in_a_private_file(version):
     settings, password = made_with(), "pa$s${HOME}"
     settings["MonitorSettings"]["PrometheusCreationParam"]["GrafanaPassword"] = password
@@ -274,6 +277,7 @@ def test_password_in_an_external_url_is_not_shown(own_server, tmp_path):
         assert described(api, ELSEWHERE)["Url"].startswith("http://127.0.0.1:")
 
 
+@pytest.mark.variant
 def test_one_that_runs_elsewhere_is_attached_where_it_is_healthy_and_given_its_jobs_as_files(own_server, version, tmp_path):
     server, jobs = own_server, tmp_path / "jobs"
     server.stop()
@@ -323,6 +327,7 @@ def _reads_metrics(server, jobs, instance):
 
 
 @needs_own_members
+@pytest.mark.variant
 def test_make_down_finds_a_prometheus_whose_serve_is_gone(watching_server, version):
     server, api = watching_server, Sdk(watching_server)
     api.call("CreateEtcdInstance", creation(version, 1, AdvancedSettings=made_with()))

@@ -126,6 +126,7 @@ def shell():
 
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("page", [page for page in PAGES if not page.endswith(("/disaster-recovery.md", "/connect.md", "/attach.md", "/migrate.md", "/release.md"))])  # tested separately
+@pytest.mark.variant
 def test_every_command_works_as_it_stands(shell, page):
     if ENVIRONMENT not in commands(page):
         shell.type(ENVIRONMENT)
@@ -145,6 +146,7 @@ def test_the_python_program_makes_an_instance(shell):
     assert re.match(r"etcd-\w{8} https://127\.", shell.type("python program.py"))
 
 
+@pytest.mark.variant
 def test_the_go_program_lists_instances(shell):
     prepared("go")
     program, = (text for language, text in blocks(SDKS) if language == "go")
@@ -155,6 +157,7 @@ def test_the_go_program_lists_instances(shell):
     assert '"Etcds"' in shell.type(f"cd {ROOT}/tests/go && {go} run {shell.home}/main.go")
 
 
+@pytest.mark.variant
 def test_keys_move_in_from_another_etcd(own_server, version, tmp_path):
     old = made(own_server, version, tmp_path / "old", 1)
     new = made(own_server, version, tmp_path / "new", 1, name="new")

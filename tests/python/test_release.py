@@ -133,6 +133,7 @@ def test_released_members_keep_serving_and_restart_from_the_files(own_server, ve
 
 
 @pytest.mark.timeout(120)
+@pytest.mark.variant
 def test_store_from_before_the_release_leaves_the_member_alone(own_server, version, tmp_path):
     server = own_server
     instance, etcd, certificates = made(server, version, tmp_path, 1)

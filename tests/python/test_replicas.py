@@ -66,6 +66,7 @@ def test_another_acts_when_the_leader_is_killed(three):
     until_idle(Sdk(three.servers[0]), three.instance)
 
 
+@pytest.mark.variant
 def test_a_leader_that_was_paused_does_nothing_when_it_wakes_up(three):
     with paused_amid_a_roll(three.servers, three.instance) as others:
         until_idle(Sdk(others[0]), three.instance)
@@ -73,6 +74,7 @@ def test_a_leader_that_was_paused_does_nothing_when_it_wakes_up(three):
     assert leader(three.servers) in others
 
 
+@pytest.mark.variant
 def test_no_request_fails_when_the_store_loses_any_member(three):
     for place in range(3):
         three.store.kill(place)
@@ -80,6 +82,7 @@ def test_no_request_fails_when_the_store_loses_any_member(three):
         three.store.revive(place)
 
 
+@pytest.mark.variant
 def test_without_a_quorum_of_the_store_clusters_go_on_and_the_api_says_so_and_all_heals(three):
     server = three.servers[0]
     for place in (0, 1):
@@ -105,6 +108,7 @@ def test_a_control_plane_without_the_master_key_is_refused(three, tmp_path):
 
 
 @needs_own_members
+@pytest.mark.variant
 def test_a_store_moves_to_etcd_and_is_lost_there_and_recovered_and_moves_back(own_server, version, tmp_path):
     server = own_server
     instance, _, _ = made(server, version, tmp_path, 1)

@@ -75,6 +75,7 @@ def nothing_lost(writer, certificates):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_a_creation_survives_kill_9_of_serve_at_any_moment(own_server, version, tmp_path, chance, e2e):
     server = own_server
     begun = time.monotonic()
@@ -124,6 +125,7 @@ def _a_creation_killed_at(server, version, directory, moment):
 
 
 @pytest.mark.e2e
+@pytest.mark.variant
 def test_a_deletion_survives_kill_9_of_serve(own_server, version, tmp_path, chance, e2e):
     server = own_server
     for turn in range(E2E_ROUNDS // 2 if e2e else 1):
@@ -159,6 +161,7 @@ def test_no_write_fails_while_serve_is_killed_and_started_again(own_server, vers
 
 @pytest.mark.e2e
 @pytest.mark.parametrize("role", ["follower", "leader"])
+@pytest.mark.variant
 def test_a_killed_member_is_healthy_again_and_no_write_is_lost(own_server, version, tmp_path, chance, e2e, role):
     server, api = own_server, Sdk(own_server)
     # Two kills of each cluster: who ends a third time within its first minute is started after a pause that grows.
@@ -183,6 +186,7 @@ def test_a_killed_member_is_healthy_again_and_no_write_is_lost(own_server, versi
 
 @pytest.mark.e2e
 @pytest.mark.measured
+@pytest.mark.variant
 def test_a_killed_leader_is_started_again_before_the_election_ends(own_server, version, tmp_path):
     server = own_server
     instance, _, certificates = made(server, version, tmp_path)
@@ -194,6 +198,7 @@ def test_a_killed_leader_is_started_again_before_the_election_ends(own_server, v
 
 @pytest.mark.e2e
 @pytest.mark.measured
+@pytest.mark.variant
 def test_an_observation_that_waits_for_the_leader_does_not_delay_its_restart(own_server, version, tmp_path):
     server, api = own_server, Sdk(own_server)
     instance, _, certificates = made(server, version, tmp_path)
@@ -242,6 +247,7 @@ def _kill_a_member(server, instance, certificates, role, chance):
         return time.monotonic() - begun
 
 
+@pytest.mark.variant
 def test_a_member_that_died_while_serve_was_away_is_brought_back(own_server, version, tmp_path):
     server = own_server
     instance, etcd, certificates = made(server, version, tmp_path)

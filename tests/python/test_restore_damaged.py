@@ -2,12 +2,14 @@
 
 from pathlib import Path
 
+import pytest
 from support.command import cetcd
 from support.members import member_processes
 from test_evidence import empty_the_wal, stopped
 from test_restore_preparation import Subject
 
 
+@pytest.mark.variant
 def test_restore_of_a_damaged_member_names_the_flag_that_helps(own_server, version, tmp_path):
     subject = Subject(own_server, version, tmp_path, 1)
     (member,) = member_processes(own_server, subject.id).values()

@@ -1,11 +1,13 @@
 """A pause never leaves the endpoint of a restored instance closed."""
 
+import pytest
 from support.command import cetcd
 from support.waiting import until
 from tencentcloud.common.exception.tencent_cloud_sdk_exception import TencentCloudSDKException
 from test_restore_preparation import Subject
 
 
+@pytest.mark.variant
 def test_pause_during_a_restore_does_not_lock_clients_out(own_server, version, tmp_path):
     subject = Subject(own_server, version, tmp_path, 1)
 

@@ -44,6 +44,7 @@ class Subject:
             return False
 
 
+@pytest.mark.variant
 def test_members_are_restarted_while_the_safety_backup_fails(version, tmp_path):
     with server_with_mount("2g", "backups", NO_RATE_LIMIT) as (server, backups):
         subject = Subject(server, version, tmp_path, 3, megabytes=4)
@@ -88,6 +89,7 @@ def test_small_disk_fails_the_restore_without_downtime(version, tmp_path):
         until("the replaced data is removed", lambda: not list(members.glob("*/0/.kept/replaced")), 30)
 
 
+@pytest.mark.variant
 def test_endpoint_opens_with_a_majority_and_old_data_never_rejoins(version, tmp_path):
     with server_with_mount("2g", "runtime/members", NO_RATE_LIMIT) as (server, members):
         subject = Subject(server, version, tmp_path, 3)

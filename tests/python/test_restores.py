@@ -57,6 +57,7 @@ def revision(cluster):
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_a_snapshot_is_restored_twice_and_nobody_reads_without_a_login_or_sees_a_revision_again(server, version, tmp_path):
     cluster, api = with_snapshot(server, version, tmp_path, "tls", "open", "from before auth was on")
     cluster.change(EnableAuth=True, Password=PASSWORD)
@@ -72,6 +73,7 @@ def test_a_snapshot_is_restored_twice_and_nobody_reads_without_a_login_or_sees_a
 
 
 @pytest.mark.timeout(300)
+@pytest.mark.variant
 def test_a_snapshot_that_is_deleted_while_it_is_restored_stops_nobody(server, version, tmp_path):
     cluster, api = with_snapshot(server, version, tmp_path, "certificates", "short", "value")
     api.extension("RestoreEtcdSnapshot", {"InstanceId": cluster.instance, "SnapshotName": "short"})

@@ -59,6 +59,7 @@ def test_settings_are_in_force_once_the_task_is_done_and_a_change_can_be_cancell
 
 @pytest.mark.timeout(300)
 @pytest.mark.parametrize("mode", ["certificates", "tls"])
+@pytest.mark.variant
 def test_a_snapshot_with_a_wrong_password_fails_and_says_so(server, version, tmp_path, mode):
     cluster, api = Cluster(server, version, tmp_path, mode), Sdk(server)
     cluster.change(EnableAuth=True, Password=PASSWORD)
@@ -71,6 +72,7 @@ def test_a_snapshot_with_a_wrong_password_fails_and_says_so(server, version, tmp
 @pytest.mark.e2e
 @pytest.mark.measured
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_a_full_database_takes_writes_again_within_seconds_of_a_deletion_each_time(own_server, version, tmp_path, e2e):
     if not e2e:
         pytest.skip("writes gigabytes: only in the long form")

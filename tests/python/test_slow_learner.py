@@ -2,6 +2,7 @@
 
 import time
 
+import pytest
 from support.changes import until_idle
 from support.clients import Sdk
 from support.etcd import Client
@@ -13,6 +14,7 @@ from support.waiting import until
 PLANNED_PAUSE = 10  # seconds without a quorum after which a change shows as `abnormal`
 
 
+@pytest.mark.variant
 def test_resize_is_not_abnormal_while_a_learner_starts(version, tmp_path):
     hold, folder = tmp_path / "hold", tmp_path / "versions" / version
     folder.mkdir(parents=True)

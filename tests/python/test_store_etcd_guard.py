@@ -103,6 +103,7 @@ def test_an_etcd_that_comes_back_empty_is_neither_led_nor_copied(bed):
 
 
 @pytest.mark.parametrize("options", [[], ["--bump-revision", "1000000", "--mark-compacted"]], ids=["plain", "bumped"])
+@pytest.mark.variant
 def test_an_etcd_restored_from_an_older_snapshot_is_refused(bed, options):
     server = bed.replica().start()
     pair = cetcd(server, "key", "create", "--output", "json")
@@ -137,6 +138,7 @@ def test_an_etcd_with_another_programs_keys_is_refused(bed):
     assert not bed.copies()
 
 
+@pytest.mark.variant
 def test_readiness_follows_an_etcd_that_refuses_and_accepts_again(bed):
     servers = [bed.replica().start() for _ in range(2)]
     bed.ctl("user", "add", "root:secret")
@@ -147,6 +149,7 @@ def test_readiness_follows_an_etcd_that_refuses_and_accepts_again(bed):
     until("all replicas are ready", lambda: [readiness(server) for server in servers] == [200, 200])
 
 
+@pytest.mark.variant
 def test_a_migration_stops_other_replicas_and_its_copies_are_the_newest(bed, version, tmp_path):
     host, other = bed.replica().start(), bed.replica().start()
     made(host, version, tmp_path, 1)
@@ -166,6 +169,7 @@ def test_a_migration_stops_other_replicas_and_its_copies_are_the_newest(bed, ver
     assert "after-the-migration" in cetcd(new.start(), "access", "user", "list")
 
 
+@pytest.mark.variant
 def test_after_a_recovery_in_another_directory_the_host_of_the_members_leads(bed, version, tmp_path):
     host, other = bed.replica().start(), bed.replica().start()
     instance, _, _ = made(host, version, tmp_path, 1)
@@ -182,6 +186,7 @@ def test_after_a_recovery_in_another_directory_the_host_of_the_members_leads(bed
     host.expect_no_data_plane()
 
 
+@pytest.mark.variant
 def test_the_key_of_a_store_in_etcd_is_rotated_once_no_replica_leads(bed):
     first, second = bed.replica().start(), bed.replica().start()
     cetcd(first, "access", "user", "create", "alice")

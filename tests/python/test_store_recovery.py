@@ -98,6 +98,7 @@ def test_a_change_reaches_the_bucket_encrypted_with_its_audit_record(storage):
     assert (last.data_dir / "audit.log").read_text().splitlines()[:-1] == (new.data_dir / "audit.log").read_text().splitlines()
 
 
+@pytest.mark.variant
 def test_recovery_with_wrong_settings_fails_and_changes_nothing(storage):
     old = storage.host().start()
     cetcd(old, "access", "user", "create", "alice")
@@ -143,6 +144,7 @@ def test_a_data_directory_that_was_rolled_back_is_refused(storage, tmp_path):
     assert "alice" not in users(server.start())
 
 
+@pytest.mark.variant
 def test_an_old_host_that_comes_back_changes_nothing_in_the_storage(storage, version, tmp_path):
     old = storage.host().start()
     instance, _, _ = made(old, version, tmp_path, 1)
@@ -167,6 +169,7 @@ def test_an_old_host_that_comes_back_changes_nothing_in_the_storage(storage, ver
     until("it copies its store again", lambda: storage.copies()[-1] not in before)
 
 
+@pytest.mark.variant
 def test_recovery_lists_backups_that_have_no_record(storage, version, tmp_path):
     old = storage.host().start()
     first = until("the store is copied", storage.copies)[-1]
@@ -208,6 +211,7 @@ def test_after_a_rotation_only_the_new_key_reads_store_and_old_backups(storage, 
     cetcd(without_copies, "snapshot", "verify", instance, "before", **storage.settings)
 
 
+@pytest.mark.variant
 def test_a_rotation_that_was_interrupted_is_finished(storage):
     server = storage.host().start()
     cetcd(server, "access", "user", "create", "alice")

@@ -44,6 +44,7 @@ def replaced(server, instance, etcd, certificates, version):
 
 @pytest.mark.e2e
 @pytest.mark.timeout(900)
+@pytest.mark.variant
 def test_a_cluster_that_ever_had_learners_is_upgraded_through_every_version(own_server, tmp_path, e2e):
     server, api = own_server, Sdk(own_server)
     path = releases("3.4", "3.5", "3.6", "3.7") if e2e else releases("3.5", "3.6")

@@ -98,6 +98,7 @@ def test_members_trust_only_the_signing_ca_and_serve_its_chain(own_server, versi
 @pytest.mark.e2e
 @pytest.mark.measured
 @pytest.mark.timeout(400)
+@pytest.mark.variant
 def test_rotation_to_between_and_from_user_cas_keeps_clients_connected(own_server, version, root, tmp_path):
     api = Sdk(own_server)
     instance, etcd, generated = made(own_server, version, tmp_path)
@@ -161,6 +162,7 @@ def write_before_expiry(server, version, root, folder, seconds):
 
 
 @pytest.mark.waits(25)
+@pytest.mark.variant
 def test_expired_ca_is_reported_kept_and_renewable(own_server, version, tmp_path):
     api, root = Sdk(own_server), Certificate(tmp_path / "root", seconds=10 * YEAR, age=2 * YEAR)
     # etcd's clock cannot be set, so a machine that is too slow for one lifetime gets a longer one.

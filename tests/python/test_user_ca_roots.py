@@ -9,6 +9,7 @@ from test_user_ca import connects, create, rotate
 
 
 @pytest.mark.timeout(200)
+@pytest.mark.variant
 def test_clients_of_both_roots_work_until_one_is_dropped_explicitly(own_server, version, tmp_path):
     api = Sdk(own_server)
     old_root, new_root = (Certificate(tmp_path / name, seconds=10 * YEAR) for name in ("old-root", "new-root"))

@@ -12,6 +12,7 @@ fn first_violation(mistake: Mistake) -> String {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn suggested_commands_lead_to_a_healthy_or_deleted_instance() {
     let mut counts = Counts::default();
     for seed in 0..SEEDS {
@@ -26,6 +27,7 @@ fn suggested_commands_lead_to_a_healthy_or_deleted_instance() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn restore_that_drops_its_safety_backup_is_caught() {
     let run = |seed| dead_ends::run(seed, Mistake::World(Flaw::ForgetsThatClusterServed), &mut Counts::default()).err();
     // These seeds block the safety backup.
@@ -34,12 +36,14 @@ fn restore_that_drops_its_safety_backup_is_caught() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn suggestion_that_the_handler_refuses_is_caught() {
     let violation = first_violation(Mistake::RecoverWithoutSurvivor);
     assert!(violation.contains("the suggested `cetcd recover"), "{violation}");
 }
 
 #[test]
+#[ignore = "second tier"]
 fn state_without_a_suggestion_is_caught() {
     let violation = first_violation(Mistake::SilentAboutPause);
     assert!(violation.contains("neither healthy nor deleted"), "{violation}");

@@ -3,6 +3,7 @@
 use cetcd_sim::deletions::{self, Bug, Counts};
 
 #[test]
+#[ignore = "second tier"]
 fn deleting_any_object_loses_no_acknowledged_write() {
     let mut counts = Counts::default();
     for seed in 0..12 {
@@ -20,11 +21,13 @@ fn is_caught(bug: Bug, violation: &str) -> bool {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn overlooking_a_deleted_claim_is_caught() {
     assert!(is_caught(Bug::OverlooksDeletedClaims, "cetcd destroys the volume"));
 }
 
 #[test]
+#[ignore = "second tier"]
 fn pods_owned_by_the_anchor_are_caught() {
     assert!(is_caught(Bug::AnchorOwnsPods, "garbage collection ends member"));
 }

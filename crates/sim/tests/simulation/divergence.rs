@@ -6,6 +6,7 @@ use cetcd_sim::{
 };
 
 #[test]
+#[ignore = "second tier"]
 fn diverged_members_are_not_promoted_and_right_copies_stay() {
     let mut counts = Counts::default();
     for seed in 0..24 {
@@ -15,6 +16,7 @@ fn diverged_members_are_not_promoted_and_right_copies_stay() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn hidden_divergence_is_caught() {
     for (seed, expected) in [(1, "a diverged member is promoted"), (4, "the last right copy is dropped")] {
         let violation = divergence::run(seed, Flaw::HidesDivergence, &mut Counts::default()).unwrap_err();

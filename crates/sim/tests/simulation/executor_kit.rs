@@ -252,6 +252,7 @@ fn pairs(effects: &[String], fates: &[(Fate, Fate)]) -> Vec<Script> {
 const CRASHES: [(Fate, Fate); 2] = [(Fate::CrashAfter, Fate::CrashAfter), (Fate::FailAfter, Fate::CrashBefore)];
 
 #[test]
+#[ignore = "second tier"]
 fn a_creation_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin(3);
     let (effects, end) = undisturbed(&start);
@@ -293,23 +294,27 @@ fn change_ends_alike(size: u8, change: &Change) -> Value {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn growth_ends_the_same_whatever_happens_to_any_one_effect() {
     let end = change_ends_alike(1, &Change::Resize(3));
     assert_eq!(end["members"].as_object().unwrap().len(), 3);
 }
 
 #[test]
+#[ignore = "second tier"]
 fn shrinking_ends_the_same_whatever_happens_to_any_one_effect() {
     let end = change_ends_alike(3, &Change::Resize(1));
     assert_eq!(end["members"].as_object().unwrap().len(), 1);
 }
 
 #[test]
+#[ignore = "second tier"]
 fn an_upgrade_ends_the_same_whatever_happens_to_any_one_effect() {
     change_ends_alike(3, &Change::Upgrade);
 }
 
 #[test]
+#[ignore = "second tier"]
 fn an_upgrade_to_a_version_that_never_serves_is_put_back_whatever_happens_to_any_one_effect() {
     let start = {
         let life = Life::made(3);
@@ -331,6 +336,7 @@ fn an_upgrade_to_a_version_that_never_serves_is_put_back_whatever_happens_to_any
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_move_to_another_subnet_ends_the_same_whatever_happens_to_any_one_effect() {
     change_ends_alike(1, &Change::Move(vec![2]));
 }
@@ -352,16 +358,19 @@ fn auth_ends_alike(changes: &[Change], auth: &str, password: Option<&str>) {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn turning_auth_on_ends_the_same_whatever_happens_to_any_one_effect() {
     auth_ends_alike(&[ON], "on", Some("password-1"));
 }
 
 #[test]
+#[ignore = "second tier"]
 fn turning_auth_off_ends_the_same_whatever_happens_to_any_one_effect() {
     auth_ends_alike(&[ON, OFF], "off", Some("password-1"));
 }
 
 #[test]
+#[ignore = "second tier"]
 fn another_password_ends_the_same_whatever_happens_to_any_one_effect() {
     auth_ends_alike(&[ON, PASSWORD], "on", Some("password-2"));
 }
@@ -374,6 +383,7 @@ fn a_password_given_while_auth_is_off_is_that_of_root_once_it_is_on() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn opening_to_the_public_ends_the_same_whatever_happens_to_any_one_effect() {
     let end = change_ends_alike(3, &Change::Internet(true));
     let status = &end["status"]["etcd-kit00000"];
@@ -382,6 +392,7 @@ fn opening_to_the_public_ends_the_same_whatever_happens_to_any_one_effect() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn closing_to_the_public_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin_to_change_auth(3, false, &[ON, Change::Internet(true), Change::Internet(false)]);
     let (effects, end) = undisturbed(&start);
@@ -392,6 +403,7 @@ fn closing_to_the_public_ends_the_same_whatever_happens_to_any_one_effect() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn members_join_and_are_upgraded_with_auth_on_where_only_a_password_lets_in() {
     for change in [Change::Resize(3), Change::Upgrade] {
         let start = Life::begin_to_change_auth(1, false, &[ON, change.clone()]);
@@ -403,6 +415,7 @@ fn members_join_and_are_upgraded_with_auth_on_where_only_a_password_lets_in() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_rotation_ends_the_same_whatever_happens_to_any_one_effect() {
     let end = change_ends_alike(3, &Change::Rotate(0));
     let rotation = &end["status"]["etcd-kit00000"]["rotation"];
@@ -410,6 +423,7 @@ fn a_rotation_ends_the_same_whatever_happens_to_any_one_effect() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn the_renewal_of_all_that_had_ended_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin_to_renew(3);
     let (effects, end) = undisturbed(&start);
@@ -420,6 +434,7 @@ fn the_renewal_of_all_that_had_ended_ends_the_same_whatever_happens_to_any_one_e
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_replacement_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin_to_replace(3);
     let (effects, end) = undisturbed(&start);
@@ -428,6 +443,7 @@ fn a_replacement_ends_the_same_whatever_happens_to_any_one_effect() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_recovery_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin_to_recover(3);
     let (effects, end) = undisturbed(&start);
@@ -438,6 +454,7 @@ fn a_recovery_ends_the_same_whatever_happens_to_any_one_effect() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn the_replacement_of_a_member_that_differs_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = {
         let mut life = Life::made(3);
@@ -452,6 +469,7 @@ fn the_replacement_of_a_member_that_differs_ends_the_same_whatever_happens_to_an
 }
 
 #[test]
+#[ignore = "second tier"]
 fn relief_of_space_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin_to_relieve(3);
     let (effects, end) = undisturbed(&start);
@@ -460,6 +478,7 @@ fn relief_of_space_ends_the_same_whatever_happens_to_any_one_effect() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_snapshot_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin_to_snapshot(1);
     let (effects, end) = undisturbed(&start);
@@ -470,6 +489,7 @@ fn a_snapshot_ends_the_same_whatever_happens_to_any_one_effect() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_restore_ends_the_same_whatever_happens_to_any_one_effect() {
     let start = Life::begin_to_restore(3);
     let (effects, end) = undisturbed(&start);
@@ -488,6 +508,7 @@ fn an_answer_lost_after_the_last_write_leaves_no_failure_in_the_status() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_creation_ends_the_same_after_two_faults_in_a_row() {
     let start = Life::begin(1);
     let (effects, end) = undisturbed(&start);
@@ -495,6 +516,7 @@ fn a_creation_ends_the_same_after_two_faults_in_a_row() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_deletion_ends_the_same_after_two_faults_in_a_row() {
     let start = Life::begin_to_end(1);
     let (effects, end) = undisturbed(&start);

@@ -6,6 +6,7 @@ use cetcd_sim::{
 };
 
 #[test]
+#[ignore = "second tier"]
 fn repairs_continue_while_long_actions_hang() {
     let mut counts = Counts::default();
     for seed in 0..48 {
@@ -17,12 +18,14 @@ fn repairs_continue_while_long_actions_hang() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn stopping_a_busy_member_is_caught() {
     let violation = jobs::run(0, Flaw::BusyLooksFrozen, &mut Counts::default()).unwrap_err();
     assert!(violation.contains("is stopped while it is busy"), "{violation}");
 }
 
 #[test]
+#[ignore = "second tier"]
 fn awaiting_jobs_inline_is_caught() {
     // These seeds hang a download, the snapshot before an upgrade and a compaction. Those jobs start again after a crash.
     for kind in 0..3 {

@@ -3,6 +3,7 @@
 use cetcd_sim::migration::{Counts, run};
 
 #[test]
+#[ignore = "second tier"]
 fn migrations_survive_crashes_cut_links_and_wiped_sources() {
     let mut counts = Counts::default();
     for seed in 0..120 {

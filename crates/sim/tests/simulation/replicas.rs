@@ -3,6 +3,7 @@
 use cetcd_sim::replicas::{Counts, run};
 
 #[test]
+#[ignore = "second tier"]
 fn no_leader_acts_after_its_epoch_and_members_on_lost_nodes_are_replaced() {
     let mut counts = Counts::default();
     for seed in 0..60 {
@@ -18,6 +19,7 @@ fn a_leader_is_not_judged_by_what_a_deposed_one_saw() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn without_the_fences_a_leader_that_wakes_up_is_caught() {
     let is_caught =
         |seed| run(seed, false, &mut Counts::default()).is_err_and(|failure| failure.contains("epoch has passed"));

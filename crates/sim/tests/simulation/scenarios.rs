@@ -56,12 +56,14 @@ fn caught(flaw: Flaw) -> Failure {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_runtime_that_always_founds_a_cluster_is_caught() {
     let failure = caught(Flaw::AlwaysNew);
     assert!(failure.violations[0].contains("as new although a cluster ID is recorded"), "{failure}");
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_store_that_ignores_conditions_is_caught() {
     // Where there are backups, one that is never taken may be noticed first.
     let without_backups = (1..600).filter(|seed| seed % 10 != 0);
@@ -71,6 +73,7 @@ fn a_store_that_ignores_conditions_is_caught() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_runtime_that_does_not_stop_members_is_caught() {
     let failure = caught(Flaw::IgnoresStop);
     assert!(failure.violations[0].contains("still not so that everything is"), "{failure}");
@@ -89,6 +92,7 @@ fn an_installation_that_never_succeeds_is_reported_with_its_reason() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn a_runtime_that_does_not_see_lost_data_is_caught() {
     let failure = caught(Flaw::HidesLoss);
     // The runtime itself starts no member without the data that it had; but then nothing replaces that member.
@@ -96,12 +100,14 @@ fn a_runtime_that_does_not_see_lost_data_is_caught() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn data_that_one_observation_did_not_find_is_not_lost_and_taking_it_for_lost_is_caught() {
     let failure = caught(Flaw::OneObservationIsEnough);
     assert!(failure.violations[0].contains("though its data is sound"), "{failure}");
 }
 
 #[test]
+#[ignore = "second tier"]
 fn data_that_cannot_be_read_is_not_lost_and_taking_it_for_lost_is_caught() {
     let failure = caught(Flaw::DoubtIsLoss);
     assert!(failure.violations[0].contains("though its data is sound"), "{failure}");

@@ -3,6 +3,7 @@
 use cetcd_sim::services::{Counts, Without, run};
 
 #[test]
+#[ignore = "second tier"]
 fn no_older_state_is_served_or_copied_and_superseded_services_delete_nothing() {
     let mut counts = Counts::default();
     for seed in 0..150 {
@@ -13,6 +14,7 @@ fn no_older_state_is_served_or_copied_and_superseded_services_delete_nothing() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn the_auditor_notices_each_missing_protection() {
     for (without, violation) in [
         (Without::Guard, "reads the older state"),

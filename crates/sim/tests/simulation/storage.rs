@@ -6,6 +6,7 @@ use cetcd_sim::{
 };
 
 #[test]
+#[ignore = "second tier"]
 fn no_restorable_backup_is_deleted_or_missing_one_good() {
     let mut counts = Counts::default();
     for seed in 0..30 {
@@ -20,16 +21,19 @@ fn is_caught(flaw: Flaw, violation: &str) -> bool {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn deleting_a_missing_backup_as_damaged_is_caught() {
     assert!(is_caught(Flaw::AbsenceIsDamage, "while it is missing or unreadable"));
 }
 
 #[test]
+#[ignore = "second tier"]
 fn counting_a_missing_backup_for_retention_is_caught() {
     assert!(is_caught(Flaw::TrustsSnapshotRecords, "is restorable and should be kept"));
 }
 
 #[test]
+#[ignore = "second tier"]
 fn reporting_a_missing_backup_as_good_is_caught() {
     assert!(is_caught(Flaw::TrustsSnapshotRecords, "is missing and is reported as good"));
 }

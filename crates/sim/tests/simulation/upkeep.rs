@@ -3,6 +3,7 @@
 use cetcd_sim::upkeep::{self, Counts};
 
 #[test]
+#[ignore = "second tier"]
 fn expiry_and_patching_survive_failures_and_crashes() {
     let mut counts = Counts::default();
     for seed in 0..90 {
