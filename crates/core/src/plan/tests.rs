@@ -48,11 +48,13 @@ fn every_state_of_one_member_keeps_the_rules_and_arrives() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_state_of_three_members_keeps_the_rules_and_arrives() {
     explore(3, &Member::ALL, true);
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_state_of_five_members_keeps_the_rules_and_arrives() {
     let distinguished: Vec<Member> = Member::ALL.into_iter().filter(|m| *m != Member::Unasked).collect();
     explore(5, &distinguished, false);

@@ -110,6 +110,7 @@ fn actions(given: &Given, (instance, mut status, observed): World) -> Vec<Action
 }
 
 #[test]
+#[ignore = "second tier"]
 fn no_state_leads_to_a_change_without_a_request() {
     let (given, mut count) = (eager(), 0);
     for world in every_world() {

@@ -55,6 +55,7 @@ fn explore(source: u64, size: u8) {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_migration_of_a_small_source_is_safe_and_arrives() {
     for (source, size) in [(1, 1), (1, 3), (2, 3), (3, 1)] {
         explore(source, size);
@@ -62,6 +63,7 @@ fn every_migration_of_a_small_source_is_safe_and_arrives() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_migration_of_three_members_is_safe_and_arrives() {
     explore(3, 3);
 }

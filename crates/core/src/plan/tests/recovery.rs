@@ -307,12 +307,14 @@ fn explore(size: usize) {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_loss_of_a_quorum_of_one_and_three_members_ends_well_or_with_a_person() {
     explore(1);
     explore(3);
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_loss_of_a_quorum_of_five_members_ends_well_or_with_a_person() {
     explore(5);
 }

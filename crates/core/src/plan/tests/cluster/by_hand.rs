@@ -23,6 +23,7 @@ fn state(kinds: &[Kind], wanted: u8) -> State {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_way_to_put_peer_urls_back_whatever_the_members_do() {
     let mut walker = Walker::new();
     for length in 1..=3u8 {

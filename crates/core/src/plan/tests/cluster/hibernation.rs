@@ -43,6 +43,7 @@ fn stopped(mut state: State, ordinals: &[u32]) -> State {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn request_delays_no_repair_and_backs_up_only_a_healthy_cluster() {
     let mut backups = 0;
     for state in every_state() {
@@ -57,6 +58,7 @@ fn request_delays_no_repair_and_backs_up_only_a_healthy_cluster() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_state_falls_asleep_without_repairs_and_wakes_from_every_step() {
     let mut walker = Walker::new();
     for start in every_state() {

@@ -18,6 +18,7 @@ fn with_job(state: &State, action: Action) -> Step {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn maintenance_delays_no_repair_and_allows_no_planned_disruption() {
     let mut repairs = 0;
     for others in ordered(2, &every_cell()) {

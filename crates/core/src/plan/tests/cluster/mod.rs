@@ -90,6 +90,7 @@ fn report(walker: &Walker, least: usize) {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_state_of_one_or_two_members_with_all_that_may_be_missing_around_them() {
     let mut walker = Walker::new();
     for length in 1..=2 {
@@ -105,6 +106,7 @@ fn every_state_of_one_or_two_members_with_all_that_may_be_missing_around_them() 
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_state_of_three_members() {
     let mut walker = Walker::new();
     for cells in ordered(3, &every_cell()) {
@@ -116,6 +118,7 @@ fn every_state_of_three_members() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_state_of_four_and_five_members_up_to_their_numbering() {
     let mut walker = Walker::new();
     let kinds = Kind::ALL.map(Cell::of);
@@ -130,6 +133,7 @@ fn every_state_of_four_and_five_members_up_to_their_numbering() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_state_of_four_and_five_members_with_two_that_are_not_well_wherever_they_are() {
     let mut walker = Walker::new();
     let odd = every_cell();
@@ -148,6 +152,7 @@ fn every_state_of_four_and_five_members_with_two_that_are_not_well_wherever_they
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_way_to_roll_three_and_five_members_while_some_are_to_leave() {
     let mut walker = Walker::new();
     let kinds: Vec<Cell> = every_cell().into_iter().filter(|cell| cell.kind == Kind::Serving).collect();
@@ -167,6 +172,7 @@ fn every_way_to_roll_three_and_five_members_while_some_are_to_leave() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_way_to_the_wanted_authentication() {
     let mut walker = Walker::new();
     let settings = [None, Some(false), Some(true)];
@@ -210,6 +216,7 @@ fn every_way_out_of_a_lack_of_space() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_way_to_replace_certificates_whatever_the_members_do() {
     let mut walker = Walker::new();
     for length in 1..=3u8 {
@@ -225,6 +232,7 @@ fn every_way_to_replace_certificates_whatever_the_members_do() {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn every_way_from_one_ca_to_the_next_whatever_the_members_do() {
     let mut walker = Walker::new();
     let steps = [Handover::None, Handover::Introduced, Handover::Overlap, Handover::Withdrawn];
