@@ -13,7 +13,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/index.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"3b51ad962e2245bf1631969c353e13a8""#,
+        etag: r#"W/"d5230a679094e164de84830f7b1a3e1c""#,
         brotli: include_bytes!("assets/index.js.br"),
         gzip: include_bytes!("assets/index.js.gz"),
     },
@@ -41,7 +41,7 @@ pub(super) static FILES: &[File] = &[
     File {
         path: "/assets/texts.js",
         content_type: "text/javascript; charset=utf-8",
-        etag: r#"W/"e7f488dac1a6e11cd21e5853f0f24684""#,
+        etag: r#"W/"19bc3221f2afb1db37baa3c65c049de0""#,
         brotli: include_bytes!("assets/texts.js.br"),
         gzip: include_bytes!("assets/texts.js.gz"),
     },
