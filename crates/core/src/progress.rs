@@ -40,11 +40,12 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         StepName::RestoreEtcd => restored(instance, status) || restore::is_swapped(instance, status, observed),
         StepName::CheckEtcd => restored(instance, status),
         // Stopped members load the CAs when they wake.
-        StepName::TrustAuthority | StepName::IssueCredentials if status.is_asleep() => true,
         StepName::TrustAuthority => {
-            status.rotation.begun >= instance.spec.requests.credentials.rotations && !status.any_to_trust_another()
+            status.is_asleep()
+                || (status.rotation.begun >= instance.spec.requests.credentials.rotations
+                    && !status.any_to_trust_another())
         }
-        StepName::IssueCredentials => observed.issued.handover != Handover::Introduced,
+        StepName::IssueCredentials => status.is_asleep() || observed.issued.handover != Handover::Introduced,
         // The last step of its task: it is passed when nothing is left to do, which the plan tells.
         StepName::ResizeEtcd | StepName::UpgradeEtcd | StepName::OpenEndpoint | StepName::OpenInternet => true,
         StepName::ReserveAddress => status.public.is_some(),

@@ -109,7 +109,7 @@ impl Users {
             match known.differing.get(&name).filter(|ordinals| !ordinals.is_empty()) {
                 Some(before) if is_unknown => drop(pass.differing.insert(name, before.clone())),
                 before if differs || (before.is_some() && !empty.is_empty()) => {
-                    drop(pass.differing.insert(name, empty))
+                    pass.differing.insert(name, empty);
                 }
                 _ => {}
             }

@@ -45,6 +45,9 @@ fn well() -> (Instance, Status, Observed) {
     status.cluster_id = Some(CLUSTER);
     status.observed_generation = 1;
     let observed = Observed {
+        comparisons: Vec::new(),
+        may_replay_log: false,
+        users: None,
         objects: crate::objects::ObservedObjects::default(),
         jobs: Vec::new(),
         missing_versions: Vec::new(),
