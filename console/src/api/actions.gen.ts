@@ -1443,6 +1443,7 @@ export interface RestoreEtcdSnapshotRequest {
   SnapshotName: string
   NewInstance?: EtcdRestoreTarget | null
   SkipBackup?: boolean | null
+  RootPassword?: string | null
   DryRun?: boolean | null
 }
 

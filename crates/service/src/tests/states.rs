@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use super::{effects::World, *};
 
 const PAGE: &str = "../../docs/states.md";
-const UPDATE: &str = "UPDATE_DOCS=1 cargo test -p cetcd-service states";
+const UPDATE: &str = "UPDATE_DOCS=1 make test CRATE=service ARGS=states";
 
 /// Parts of refusals that come from the fixture, whatever its state.
 const UNRELATED: &[&str] = &["Alertmanager", "external.allowed_networks", "cannot be recovered by force:"];
