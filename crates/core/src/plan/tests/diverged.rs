@@ -24,6 +24,9 @@ fn compared(revisions: [u64; 3], learner: Option<usize>) -> World {
         observed.membership.as_mut().unwrap()[place].learner = learner == Some(place);
         status.members[place].identity = membership::learned(&status, &observed, &status.members[place]);
     }
+    if let Some(place) = learner {
+        observed.endpoint.backends.remove(place);
+    }
     for pair in [[0, 1], [0, 2], [1, 2]] {
         let parties = pair.map(|place: usize| Party { id: place as u64, learner: learner == Some(place) });
         observed.comparisons.push(Comparison { parties, order: Some(revisions[pair[0]].cmp(&revisions[pair[1]])) });
