@@ -139,7 +139,9 @@ fn monitored_by(id: &str) -> Value {
 
 /// Returns a world and a request in which `parameter` causes `effect`.
 async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Value) {
-    let world = World::new().await;
+    let mut world = World::new().await;
+    // With Grafana, creating a Prometheus has a second effect, which needs an allow.
+    world.bench.service.prometheus.grafana = effect != Effect::CREATES_PROMETHEUS;
     let (configure, attributes) = ("ModifyEtcdConfiguration", "ModifyEtcdAttribute");
     let networks = json!({ "AllowedNetworks": ["10.0.0.0/8"] });
     let new_prometheus = json!({ "MonitorSettings": { "PrometheusCreationParam": {} } });
