@@ -28,6 +28,7 @@ fn begun(sim: &Sim, ids: &[InstanceId]) -> Vec<InstanceId> {
 }
 
 #[test]
+#[ignore = "second tier"]
 fn an_instance_is_done_before_the_next_begins_however_often_the_control_plane_dies() {
     for seed in 0..6 {
         let (sim, mut schedule, ids) = running(seed, &[3, 3, 5]);
