@@ -79,7 +79,7 @@ chapter('a second tab is signed in by the first, and signing out ends both', asy
   await first.context().close();
 });
 
-chapter('a page whose server goes away says that clusters go on, and one that misses a file is loaded again', async () => {
+chapter('a page whose server goes away says that clusters go on, and an open page needs no further file', async () => {
   const page = await visit();
   await page.route(/console\/stream/, (route) => route.abort()); // one that is open cannot be ended from here
   await signIn(page, '/instances');
@@ -91,10 +91,8 @@ chapter('a page whose server goes away says that clusters go on, and one that mi
   await away.first().waitFor({ state: 'hidden' });
 
   // As after an upgrade of the server.
-  await page.route(/assets\/TasksPage/, (route) => route.fulfill({ status: 404 }), { times: 1 });
-  const loaded = page.waitForEvent('load');
+  await page.route(/assets\//, (route) => route.fulfill({ status: 404 }));
   await page.getByRole('link', { name: 'Tasks' }).dispatchEvent('click');
-  await loaded;
   await page.getByRole('heading', { name: 'Tasks' }).waitFor();
   await page.context().close();
 });
