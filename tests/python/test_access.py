@@ -286,6 +286,7 @@ def test_a_policy_that_says_anything_unknown_is_refused_with_what_to_do(root):
     assert "matches no action" in refused("InvalidParameterValue", root.cam, "CreatePolicy", PolicyName="bad", PolicyDocument=document("cetcd:Destroy", "*"))
 
 
+@pytest.mark.variant
 def test_a_life_of_users_policies_and_roles_by_tccli(server):
     def tccli(pair, service, action, code=None, **parameters):
         """Runs it with a key pair; answers with what it printed, or checks the code that it was refused with."""

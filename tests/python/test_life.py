@@ -17,6 +17,7 @@ def test_a_whole_life_by_the_python_sdk(server, version, tmp_path, sign_method, 
 
 
 @pytest.mark.timeout(600)
+@pytest.mark.variant
 def test_a_whole_life_by_tccli(server, version, tmp_path):
     whole_life(Tccli(server), server, version, 3, tmp_path / "credentials")
 
