@@ -11,7 +11,7 @@ import pytest
 from support.clients import Sdk
 from support.command import cetcd
 from support.etcd import Client, etcdctl
-from support.life import SUBNETS, described
+from support.life import SUBNETS, creation, credentials_of, described
 from support.members import folders, made, member_processes
 from support.server import Server
 from support.waiting import until
@@ -40,9 +40,12 @@ def public_server(**settings):
     return Server({"CETCD_INTERNET_ADDRESS": address, "CETCD_INTERNET_PORTS": "32000-32009", **settings})
 
 
-def public_url(server, instance):
+def public_instance(server, version, directory):
+    api = Sdk(server)
+    instance = api.extension("CreateEtcdInstance", creation(version, AllowedNetworks=["127.0.0.1/32"]))["InstanceId"]
     cetcd(server, "wait", instance, "--for", "idle")
-    return Sdk(server).extension("DescribeEtcdInternet", {"InstanceId": instance})["Endpoint"]
+    public = api.extension("DescribeEtcdInternet", {"InstanceId": instance})["Endpoint"]
+    return instance, public, credentials_of(api, instance, directory / "credentials")
 
 
 def test_cluster_flag_reaches_each_member_once_and_reports_a_dead_one(own_server, version, tmp_path):
@@ -94,8 +97,7 @@ def test_members_stop_advertising_ports_if_one_is_taken(own_server, version, tmp
 
 def test_ctl_reaches_each_member_behind_one_public_port(version, tmp_path):
     with public_server() as server:
-        instance, _, certificates = made(server.start(), version, tmp_path, AllowedNetworks=["127.0.0.1/32"])
-        public = public_url(server, instance)
+        instance, public, certificates = public_instance(server.start(), version, tmp_path)
         assert [url for url, _ in advertised(version, public, certificates)] == [public] * 3
         # The shared port avoids the member that has this client.
         with Client(public, certificates, connect_ms=20_000) as client:
@@ -108,8 +110,7 @@ def test_ctl_reaches_each_member_behind_one_public_port(version, tmp_path):
 @pytest.mark.variant
 def test_public_member_ports_follow_the_public_address(version, tmp_path):
     with public_server(CETCD_INTERNET_MEMBER_PORTS="6") as server:
-        instance, _, certificates = made(server.start(), version, tmp_path, AllowedNetworks=["127.0.0.1/32"])
-        public = public_url(server, instance)
+        instance, public, certificates = public_instance(server.start(), version, tmp_path)
         members = advertised(version, public, certificates)
         assert [urlsplit(url).port for url, _ in members] == [32001, 32002, 32003]
         assert responders(json.loads(etcdctl(version, public, certificates, *STATUS).stdout)) == members
