@@ -7,7 +7,7 @@ use x509_parser::{certificate::X509Certificate, oid_registry::OID_X509_EXT_NAME_
 
 use super::{
     CaFile, CaRefusal,
-    chain::{Link, has_signed, includes, is_same_ca, is_valid, path_limit, shown},
+    chain::{Link, has_signed, includes, is_root, is_same_ca, is_valid, path_limit, shown},
     parse,
 };
 use crate::{der::certificate_pem, inspect::key_id};
@@ -28,6 +28,8 @@ pub struct CaChain<'a> {
 pub enum Lockout {
     /// No path leads to the CA of this name any more.
     Issuer(String),
+    /// The CA file for clients loses its last root, without which OpenSSL accepts no chain.
+    NoRoot,
     /// The subject key identifier changes, by which OpenSSL finds a certificate's issuer.
     KeyId,
     /// The signing CA has other name constraints, or allows fewer CAs below itself.
@@ -41,6 +43,10 @@ impl Lockout {
             Self::Issuer(name) => (
                 format!("The new chain does not lead to the present issuer `{name}`, so clients that trust only that CA would fail at once. Keep the present certificates in the files beside the new ones."),
                 format!("新的证书链不再连到当前的上级 `{name}`，只信任该 CA 的客户端会立即失败。请在文件中同时保留现有证书和新证书。"),
+            ),
+            Self::NoRoot => (
+                "The new files have no root certificate, so OpenSSL clients would fail with the next CA file that they download. Put the root in `Root` (ca.crt).".to_owned(),
+                "新文件中没有根证书，OpenSSL 客户端下次下载 CA 文件后会失败。请把根证书放入 `Root`（ca.crt）。".to_owned(),
             ),
             Self::KeyId => (
                 "The new certificate has another subject key identifier, so OpenSSL clients that trust only the present one would fail at once. Issue it with the same identifier.".to_owned(),
@@ -78,6 +84,9 @@ impl Renewal {
         let live = live_links(old, old_served.iter().map(|ca| Link::new(ca, &issuers)).collect(), now);
         let lost = live.iter().find(|link| !new_served.iter().any(|ca| link.shares_issuer(ca)));
         let lockout = lost.map(|link| Lockout::Issuer(shown(link.ca.issuer()))).or_else(|| own_change(old, new));
+        let was_anchored = is_root(old) || old_issuers.iter().any(is_root);
+        let has_root = is_root(new) || new_issuers.iter().any(is_root);
+        let lockout = if lockout.is_none() && was_anchored && !has_root { Some(Lockout::NoRoot) } else { lockout };
 
         let mut served: Vec<_> = new_served.iter().collect();
         let has_several_paths = served.iter().enumerate().any(|(at, ca)| includes(&served[..at], ca));

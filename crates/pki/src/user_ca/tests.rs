@@ -291,6 +291,7 @@ fn every_path_is_served_and_the_present_one_stays_first() {
         CheckedCa::read(&own.concat(), &openssl.text("team.key"), &roots.concat(), now).unwrap()
     };
     let (present, moved) = (read(&[&old], &[&root]), read(&[&new], &[&next]));
+    assert_eq!(renewal(&present, &read(&[&old], &[]), now).lockout, Some(Lockout::NoRoot));
     for both in [
         read(&[&old, &new], &[&root, &next]),
         read(&[&new, &next, &old, &root], &[]),
