@@ -22,7 +22,7 @@ def test_pause_during_a_restore_does_not_lock_clients_out(own_server, version, t
 
     def is_committed():
         steps = subject.api.extension("DescribeEtcdTaskSteps", {"TaskID": subject.task()["TaskID"]})["Steps"]
-        return any(step["Step"] == "restore_etcd" and step["LifeState"] == "done" for step in steps)
+        return any(step["Step"] == "restore_etcd" and step["LifeState"] == "success" for step in steps)
 
     subject.restore()
     until("the data is replaced", is_committed, 60, 0.01)
