@@ -1,9 +1,9 @@
 """A pause never leaves the endpoint of a restored instance closed."""
 
 import pytest
+from support.clients import ApiError
 from support.command import cetcd
 from support.waiting import until
-from tencentcloud.common.exception.tencent_cloud_sdk_exception import TencentCloudSDKException
 from test_restore_preparation import Subject
 
 
@@ -14,7 +14,7 @@ def test_pause_during_a_restore_does_not_lock_clients_out(own_server, version, t
     def pauses():
         try:
             subject.api.extension("PauseEtcdInstance", {"InstanceId": subject.id})
-        except TencentCloudSDKException as error:
+        except ApiError as error:
             if "its endpoint would stay closed" not in str(error):
                 raise
             return False
