@@ -30,7 +30,12 @@ def migrating(folder, version, members, size=1):
         put(source, "newest")
         until("the source was observed", lambda: described(api, instance)["Status"] == "running")
         cetcd(server, "migrate", "start", "prod", *peer_flags(source, None), f"--size={size}")
-        yield source, server, api, instance
+        try:
+            yield source, server, api, instance
+        finally:
+            # The server's cleanup cannot delete an instance with an open migration.
+            with contextlib.suppress(AssertionError):
+                cetcd(server, "migrate", "abort", "prod", "--force")
 
 
 def follow(server, start, *more):
@@ -87,7 +92,7 @@ def test_wiped_source_with_a_higher_revision_is_noticed(tmp_path, version):
         put(source, "other", 10)
         server.start()
         assert "no longer lists" in reported_loss(api, instance)["Reason"]
-        (path,) = re.findall(r"members/\S+/data", cetcd(server, "migrate", "status", "prod"))
+        (path,) = re.findall(r"\S*members/\S+/data", cetcd(server, "migrate", "status", "prod"))
         cetcd(server, "snapshot", "import", str(server.data_dir / path), "--new=rescued", "--size=1")
         assert has_newest(server, "rescued")
 

@@ -187,7 +187,7 @@ fn after_loss(state: State, instance: &Instance, status: &Status) -> Vec<[String
             let pod = id.member_name(*ordinal);
             [format!("a copy of the data directory in the pod {pod}"), format!("Pod {pod} 中数据目录的副本")]
         } else {
-            let path = format!("members/{id}/{ordinal}/data");
+            let path = format!("runtime/members/{id}/{ordinal}/data");
             [format!("{path} in the server's data directory"), format!("服务器数据目录下的 {path}")]
         };
         steps.push([
