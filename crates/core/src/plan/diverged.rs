@@ -57,14 +57,18 @@ pub(super) fn objection(inputs: &Inputs<'_>, ordinal: u32, peer: &Peer) -> Optio
     }
 }
 
+/// Whether the learner's revision is lower than a voter's. One with a higher revision may have the only right copy.
+pub(super) fn lacks_writes(inputs: &Inputs<'_>, peer: &Peer) -> bool {
+    divergence::of_learner(inputs.status, inputs.observed, peer.id) == Some(Ordering::Less)
+}
+
 /// Makes a learner that lacks writes join again, or reports why it is not promoted.
 pub(super) fn learner(inputs: &Inputs<'_>) -> Option<Plan> {
     inputs.observed_members().find_map(|(record, member)| {
         member.serving().filter(|serving| serving.learner && member.data.is_present())?;
         let peer = inputs.peer(record).filter(|peer| peer.learner)?;
         let because = objection(inputs, record.ordinal, peer)?;
-        let lacks_writes = divergence::of_learner(inputs.status, inputs.observed, peer.id) == Some(Ordering::Less);
-        Some(if lacks_writes && corrupt::may_be_replaced(record, inputs.now) {
+        Some(if lacks_writes(inputs, peer) && corrupt::may_be_replaced(record, inputs.now) {
             Action::Quarantine { ordinals: vec![record.ordinal] }.because(because)
         } else {
             Plan::wait(None, because)

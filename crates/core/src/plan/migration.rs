@@ -202,10 +202,7 @@ fn listed(
         Fact::JoinsWithoutData { ordinal }.into()
     } else if member.is_some_and(is_beyond_repair) {
         inputs.why_down(&[ordinal])
-    } else if finishes
-        && peer.learner
-        && diverged::objection(inputs, ordinal, peer) == Some(Fact::LearnerDiffers { ordinal })
-    {
+    } else if finishes && peer.learner && diverged::lacks_writes(inputs, peer) {
         Fact::LearnerDiffers { ordinal }.into()
     } else {
         let is_due = member.is_none_or(|member| restart::is_due(inputs, record, member));
