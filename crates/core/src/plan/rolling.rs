@@ -140,8 +140,11 @@ fn is_pending(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMembe
 /// no URLs, and waits for the maintenance window. Gaining a member port is no reason for a restart.
 fn advertises_other_urls(inputs: &Inputs<'_>, record: &MemberRecord, member: &ObservedMember) -> bool {
     let Inputs { instance, status, .. } = *inputs;
+    // The status records a blocked port only after this decision, which must not finish a task.
+    let is_blocked = inputs.observed.endpoint.member_ports.blocked == Some(true);
     member.advertised.as_ref().is_some_and(|urls| {
-        *urls != advertised_urls(instance, status, record) && *urls != shared_urls(instance, status, record)
+        (is_blocked || *urls != advertised_urls(instance, status, record))
+            && *urls != shared_urls(instance, status, record)
     })
 }
 
