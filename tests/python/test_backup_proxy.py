@@ -88,13 +88,16 @@ def test_hibernation_waits_until_its_backup_reads_back_intact(version, tmp_path)
     with behind_proxy(version, tmp_path) as (server, instance, _, faults):
         api = Sdk(server)
 
+        def progress():
+            return str(api.extension("DescribeEtcdTaskSteps", {"TaskID": tasks_of(api, instance)[0]["TaskID"]}))
+
         def state():
             return api.extension("DescribeEtcdHealth", {"InstanceId": instance})["Hibernation"]
 
         for body, cause in ((PAGE, "from a proxy"), (b"other bytes" * 100, "is damaged")):
             faults["GET", f"{instance}/data/snap-"] = (200, body)
             api.extension("HibernateEtcdInstance", {"InstanceId": instance})
-            until("the backup was read", lambda cause=cause: cause in str(tasks_of(api, instance)) or state() == "hibernated", 90, 0.2)
+            until("the backup was read", lambda cause=cause: cause in progress() or state() == "hibernated", 90, 0.2)
             assert state() == "hibernating"
         faults.clear()
         cetcd(server, "wait", instance, "--for", "hibernated")
