@@ -16,6 +16,10 @@ use crate::{
 
 /// How many of the first steps of a task are passed.
 pub fn passed_steps(kind: TaskKind, instance: &Instance, status: &Status, observed: &Observed) -> usize {
+    // Stopped members load their certificates when they wake, so the task only waits for the planner to converge.
+    if kind == TaskKind::RotateCredentials && status.is_asleep() {
+        return kind.steps().len();
+    }
     kind.steps().iter().take_while(|step| is_passed(**step, instance, status, observed)).count()
 }
 
@@ -39,13 +43,10 @@ fn is_passed(step: StepName, instance: &Instance, status: &Status, observed: &Ob
         StepName::BackupReplaced => restored(instance, status) || restore::is_backup_settled(instance, status),
         StepName::RestoreEtcd => restored(instance, status) || restore::is_swapped(instance, status, observed),
         StepName::CheckEtcd => restored(instance, status),
-        // Stopped members load the CAs when they wake.
         StepName::TrustAuthority => {
-            status.is_asleep()
-                || (status.rotation.begun >= instance.spec.requests.credentials.rotations
-                    && !status.any_to_trust_another())
+            status.rotation.begun >= instance.spec.requests.credentials.rotations && !status.any_to_trust_another()
         }
-        StepName::IssueCredentials => status.is_asleep() || observed.issued.handover != Handover::Introduced,
+        StepName::IssueCredentials => observed.issued.handover != Handover::Introduced,
         // The last step of its task: it is passed when nothing is left to do, which the plan tells.
         StepName::ResizeEtcd | StepName::UpgradeEtcd | StepName::OpenEndpoint | StepName::OpenInternet => true,
         StepName::ReserveAddress => status.public.is_some(),
