@@ -2,7 +2,6 @@
 
 import contextlib
 import fcntl
-import itertools
 import os
 import random
 import shutil
@@ -86,15 +85,23 @@ def version_to_test():
     return ([name for name in versions if name.startswith("v3.5.")] or versions)[-1]
 
 
-_blocks = itertools.count()
+def _reserve_address_block():
+    """Returns the B of 127.B.0.0/16 for one server's members, and an open file that reserves it until it is closed.
 
-
-def _address_block():
-    """The B of 127.B.0.0/16 for one server's members. A server draws one that nobody listens in; two that begin in the
-    same moment may draw the same, so that each worker has its own here."""
-    worker = int(os.environ.get("PYTEST_XDIST_WORKER", "gw0").removeprefix("gw"))
-    each = 234 // int(os.environ.get("PYTEST_XDIST_WORKER_COUNT", "1"))
-    return 16 + worker * each + next(_blocks) % each
+    The lock keeps parallel workers and separate test runs apart."""
+    locks = CACHE / "address-blocks"
+    locks.mkdir(parents=True, exist_ok=True)
+    # The least recently used block comes first, because a killed run may have left members in its block.
+    for path in sorted((locks / str(block) for block in range(16, 250)), key=lambda path: path.exists() and path.stat().st_mtime):
+        lock = path.open("a")
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            lock.close()
+            continue
+        path.touch()
+        return path.name, lock
+    raise RuntimeError("every address block is reserved by another test server")
 
 
 class Server:
@@ -107,7 +114,8 @@ class Server:
         self.log = self.home / "serve.log"
         self.config = self.home / "cetcd.toml"
         self.config.write_text(CONFIG)
-        self.settings = {"CETCD_RUNTIME_ADDRESS_BLOCK": str(_address_block()), **(settings or {})}
+        block, self._block_lock = _reserve_address_block()
+        self.settings = {"CETCD_RUNTIME_ADDRESS_BLOCK": block, **(settings or {})}
         self.port = None
         self.process = None
         self.agent = None  # what runs the members, where serve does not
@@ -297,6 +305,7 @@ class Server:
                 self.kill()
             processes.end_all(self.data_dir)
             shutil.rmtree(self.home, ignore_errors=True)
+            self._block_lock.close()
 
 
 def server_fixture(settings=None, *, scope="function", **options):
