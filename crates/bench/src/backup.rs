@@ -32,7 +32,30 @@ pub struct Subject<'a> {
 
 /// Fills a cluster, then takes snapshots, writes while some are taken, and restores the last.
 pub async fn measure(bench: &mut Bench) -> Result<Section> {
-    let home = bench.home("backup")?;
+    with_filled_cluster(bench, "backup", 5, async |bench, section, subject| {
+        let saved = take::compare(bench, section, subject).await?;
+        writers::compare(bench, section, subject).await?;
+        restore::compare(bench, section, subject, &saved).await
+    })
+    .await
+}
+
+/// Fills a cluster, and measures how long a restore in place takes its clients down.
+pub async fn measure_downtime(bench: &mut Bench) -> Result<Section> {
+    with_filled_cluster(bench, "downtime", 3, async |bench, section, subject| {
+        let saved = take::once(subject).await?;
+        restore::compare_downtime(bench, section, subject, &saved).await
+    })
+    .await
+}
+
+async fn with_filled_cluster(
+    bench: &mut Bench,
+    part: &'static str,
+    rounds: usize,
+    compare: impl AsyncFnOnce(&Bench, &mut Section, &Subject<'_>) -> Result<()>,
+) -> Result<Section> {
+    let home = bench.home(part)?;
     let server = Server::start(&bench.cetcd, &home).await?;
     let version = bench.version(&server).await?;
     let instance = Instance::create(&server, "bench", MEMBERS, &version).await?;
@@ -41,7 +64,7 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
     server.api.call("DeleteEtcdSnapshotPolicy", &policy).await?;
     let bytes = if bench.quick { 50_000_000 } else { 1_000_000_000 };
     let took = data::fill(&instance, bytes).await?;
-    bench.say(&format!("backup, {} MB of values written in {took:.1} s", bytes / 1_000_000));
+    bench.say(&format!("{part}, {} MB of values written in {took:.1} s", bytes / 1_000_000));
 
     let by_hand = home.join("by-hand");
     let subject = Subject {
@@ -50,12 +73,10 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         tools: Tools::of_members(&instance.members(&server))?,
         files: Files::write(&by_hand, &instance.credentials)?,
         by_hand,
-        rounds: if bench.quick { 2 } else { 5 },
+        rounds: if bench.quick { 2 } else { rounds },
     };
-    let mut section = Section::new("backup");
-    let saved = take::compare(bench, &mut section, &subject).await?;
-    writers::compare(bench, &mut section, &subject).await?;
-    restore::compare(bench, &mut section, &subject, &saved).await?;
+    let mut section = Section::new(part);
+    compare(bench, &mut section, &subject).await?;
     instance.delete(&server).await?;
     server.stop().await?;
     Ok(section)

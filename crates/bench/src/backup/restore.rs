@@ -51,17 +51,23 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     section.sample("restore_seconds", &ours);
     section.sample("by_hand_restore_seconds", &theirs);
     section.sample("by_hand_restore_tool_seconds", &tool);
-    compare_downtime(bench, section, subject, saved).await
+    Ok(())
 }
 
 /// Compares how long clients are down. By hand, the cluster is stopped before `etcdutl` runs for each of its members.
-async fn compare_downtime(bench: &Bench, section: &mut Section, subject: &Subject<'_>, saved: &Saved) -> Result<()> {
+pub async fn compare_downtime(
+    bench: &Bench,
+    section: &mut Section,
+    subject: &Subject<'_>,
+    saved: &Saved,
+) -> Result<()> {
     let (mut ours, mut theirs) = (Vec::new(), Vec::new());
+    let members = subject.instance.members(subject.server);
     for round in 1..=subject.rounds {
         let down = downtime(subject, saved).await?;
-        let (by_hand, _) = time_by_hand(subject, saved, &subject.instance.members(subject.server), round).await?;
+        let (by_hand, _) = time_by_hand(subject, saved, &members, round).await?;
         bench.say(&format!(
-            "backup, restore in place, turn {round} of {}: down for {down:.2} s, by hand {by_hand:.2} s",
+            "restore in place, turn {round} of {}: down for {down:.2} s, by hand {by_hand:.2} s",
             subject.rounds
         ));
         ours.push(down);
@@ -71,7 +77,7 @@ async fn compare_downtime(bench: &Bench, section: &mut Section, subject: &Subjec
     let row = Row::new(measure, spread_seconds(&ours)).against(format!("by hand {}", spread_seconds(&theirs)));
     let ratio = median(&ours) / median(&theirs);
     // The target is for 1 GB. With little data, starting the members takes most of the time.
-    section.rows.push(if bench.quick { row.ratio(ratio) } else { row.ratio_to_hold(ratio, Target::AtMost(0.7)) });
+    section.rows.push(if bench.quick { row.ratio(ratio) } else { row.ratio_to_hold(ratio, Target::AtMost(0.2)) });
     section.sample("in_place_downtime_seconds", &ours);
     section.sample("by_hand_downtime_seconds", &theirs);
     Ok(())

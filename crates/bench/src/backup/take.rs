@@ -104,6 +104,15 @@ pub async fn compare(bench: &Bench, section: &mut Section, subject: &Subject<'_>
     Ok(Saved { snapshot: format!("taken-{}", subject.rounds), file })
 }
 
+/// Takes one snapshot in each way, and waits for the restore test so that it disturbs no measurement.
+pub async fn once(subject: &Subject<'_>) -> Result<Saved> {
+    let saved = Saved { snapshot: "taken".to_owned(), file: subject.file("saved.db") };
+    take(subject.server, &subject.instance.id, &saved.snapshot, POLL_EVERY).await?;
+    save(subject, &saved.file).await?;
+    verified(subject.server, &subject.instance.id, &saved.snapshot).await?;
+    Ok(saved)
+}
+
 async fn save(subject: &Subject<'_>, file: &Path) -> Result<f64> {
     let member = follower(subject.server, subject.instance).await?;
     subject.tools.save(member, &subject.files, file).await
