@@ -3,15 +3,18 @@
 use std::collections::BTreeSet;
 
 use cetcd_backup::restore::DEFAULT_BUMP;
+use cetcd_cluster::KvHash;
 use cetcd_core::{
     Instance,
     backup::{Outline, RestoreTestReport, Snapshot, SnapshotState},
     instance::Restore,
+    observed::Process,
     plan::restore::{left_behind, next_try, serving_restored},
     reason::{Fact, Reason},
     status::{Halt, Preparation, Replaced, RestoreState, Restored, Restoring, Status},
     task::TaskKind,
 };
+use cetcd_runtime::Stop;
 use cetcd_store::{
     Compare, Txn,
     records::{self, Record},
@@ -261,6 +264,33 @@ pub(super) async fn latch(world: &World, subject: &Subject<'_>, cluster_id: u64)
     write_status(world, subject, &status).await
 }
 
+/// Whether [`check`] will compare a member that starts now. etcd's initial corruption check would compute the same hashes
+/// several times more while clients wait.
+pub(super) fn will_compare_members(subject: &Subject<'_>) -> bool {
+    begun(subject).is_ok_and(|begun| begun.committed)
+}
+
+/// Hashes the restored members that were still starting at the last observation. A member that does not respond is
+/// stopped, so that its next start has etcd's initial corruption check instead.
+async fn hash_late_members(
+    world: &World,
+    subject: &Subject<'_>,
+    serving: &[u32],
+    revision: i64,
+) -> Result<Vec<KvHash>> {
+    let (begun, mut hashes) = (begun(subject)?, Vec::new());
+    for member in subject.observed.members.iter().filter(|member| !serving.contains(&member.ordinal)) {
+        if member.process != Process::Running || !begun.has_made(member.restored.as_deref()) {
+            continue;
+        }
+        match world.admin.hash_kv(&subject.target(member.ordinal)?, revision).await {
+            Ok(hash) => hashes.push(hash),
+            Err(_) => world.members.stop(&subject.instance.value.id, member.ordinal, Stop::AtOnce).await?,
+        }
+    }
+    Ok(hashes)
+}
+
 /// The members that serve are a majority. Each must have at least the snapshot's revision, and all of them the same keys at one revision. That must be
 /// above all that clients have seen: a watch would miss what follows.
 pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
@@ -280,7 +310,8 @@ pub(super) async fn check(world: &World, subject: &Subject<'_>) -> Result<()> {
     }
     // Hashing takes a second for each GB while clients wait. So members hash in parallel, and a single member does not hash.
     let compared: &[_] = if targets.len() > 1 { &targets } else { &[] };
-    let hashes = try_join_all(compared.iter().map(|target| world.admin.hash_kv(target, lowest))).await?;
+    let mut hashes = try_join_all(compared.iter().map(|target| world.admin.hash_kv(target, lowest))).await?;
+    hashes.extend(hash_late_members(world, subject, &serving, lowest).await?);
     let hashes: Vec<_> = hashes.iter().map(|hash| (hash.compact_revision, hash.hash)).collect();
     let may_begin = next_try(begun(subject)?) <= world.clock.now();
     if may_begin && hashes.windows(2).any(|pair| pair[0].0 == pair[1].0 && pair[0].1 != pair[1].1) {
