@@ -290,7 +290,7 @@ enum Command {
     Login(login::Login),
     /// Show the server, account and user that commands use
     Whoami,
-    /// Print the URL of the web console and open it in a browser
+    /// Open the web console with a link that signs you in
     Console(login::Console),
     /// Print the version of cetcd
     Version,

@@ -454,7 +454,7 @@ fn service(
         sites: None,
         storage,
         buckets: settings.backup.buckets()?,
-        key_access: settings.console.keys,
+        key_access: settings.console.key_access(&settings.offline_actions),
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),
         alertmanager: (settings.alerts.alertmanager.clone())

@@ -70,8 +70,8 @@ pub struct Service {
     pub storage: Arc<dyn BackupStorage>,
     /// The buckets that accounts may store backups in.
     pub buckets: AllowedBuckets,
-    /// What may be done with keys of instances through the API.
-    pub key_access: KeyAccess,
+    /// What may be done with keys of instances through the API. `None` allows only root users.
+    pub key_access: Option<KeyAccess>,
     /// Where the audit log is, which is also read from; `None` where none is written.
     pub audit: Option<AuditOptions>,
     /// What members' metrics said over the last two hours.

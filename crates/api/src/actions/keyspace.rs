@@ -6,7 +6,7 @@ action! {
     /// Reports what takes the space in a snapshot of an instance: keys and old revisions by prefix and by Kubernetes
     /// resource, the largest keys, leases and free space. It returns key names, but no values. The call waits up to 5
     /// seconds. Until State is `done`, repeat it with the returned SnapshotName. An analysis that nobody has asked for in
-    /// 30 seconds is cancelled. Requires the server setting `console.keys` to be `read` or `write`.
+    /// 30 seconds is cancelled. Requires the server setting `console.keys` to allow reading.
     reads DescribeEtcdKeyspace in "etcd" {
         access: Secret on Instance("InstanceId"),
         states: RECORDS,

@@ -43,6 +43,7 @@ mod rotate;
 mod rpc_methods;
 mod scope;
 mod settings;
+mod sign_in;
 mod snapshots;
 mod stale;
 mod states;
@@ -167,7 +168,7 @@ impl Bench {
             timer: Arc::new(TokioTimer),
             storage: Arc::new(Storage { transfers: Arc::clone(&transfers), ..Storage::default() }),
             buckets: crate::AllowedBuckets::default(),
-            key_access: KeyAccess::Write,
+            key_access: Some(KeyAccess::Write),
             audit: None,
             alertmanager: None,
             limits,

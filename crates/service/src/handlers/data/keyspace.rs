@@ -58,7 +58,7 @@ impl Handler<DescribeEtcdKeyspace> for Service {
         context.require_effect(Effect::READS_KEY_NAMES, &context.instance(&request.instance_id))?;
         let snapshots = self.visible_snapshots(context, &request.instance_id)?;
         let id = well_formed(&request.instance_id)?;
-        self.key_access.require(KeyAccess::Read)?;
+        self.require_key_access(context, &request.instance_id, KeyAccess::Read)?;
         let (options, rows) = keyspace_options(&request)?;
         let named = |name: Option<&str>| {
             let Some(name) = name.filter(|name| !name.is_empty()) else { return Ok(None) };
