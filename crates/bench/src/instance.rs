@@ -73,7 +73,7 @@ impl Instance {
         Self::restored(server, id, key, requested, began).await
     }
 
-    /// The same from a file, with `cetcd snapshot import`.
+    /// The same from a file, with `cetcd import`.
     pub async fn import(server: &Server, cetcd: &Path, file: &Path, version: &str, key: &str) -> Result<Self> {
         let mut command = tokio::process::Command::new(cetcd);
         // Without the caller's environment, which could name another service.

@@ -63,8 +63,8 @@ pub struct Analyze {
     /// Number of rows in each table, up to 200 [default: 10]
     #[arg(long, value_name = "N", value_parser = clap::value_parser!(u64).range(1..=200))]
     top: Option<u64>,
-    /// Seconds to wait for the server's analysis
-    #[arg(long, default_value_t = 1800)]
+    /// How long to wait for the server's analysis
+    #[arg(long, default_value = "30m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 

@@ -96,8 +96,8 @@ struct Issue {
     /// The etcd user that the certificate identifies. Omit it for clients of the JSON gateway, such as Patroni
     #[arg(long, value_name = "NAME")]
     user: Option<String>,
-    /// Validity in days
-    #[arg(long, default_value_t = 365)]
+    /// Validity in whole days, such as 90 or 90d
+    #[arg(long, default_value_t = 365, value_parser = crate::duration::days)]
     days: u64,
     /// Write ca.crt, client.crt and client.key to this directory, with mode 0600
     #[arg(long, value_name = "DIR")]
@@ -112,7 +112,7 @@ struct Rotate {
     /// Name or ID of the instance
     id: String,
     /// How long the old credentials stay valid [default: the server's setting, normally one day]
-    #[arg(long, value_name = "SECONDS", conflicts_with = "end_overlap")]
+    #[arg(long, value_name = "DURATION", value_parser = crate::duration::seconds, conflicts_with = "end_overlap")]
     overlap: Option<u64>,
     /// End the overlap period of the last rotation now, instead of starting a new rotation
     #[arg(long, conflicts_with = "client_ca")]

@@ -21,29 +21,14 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
     ("Inspect", &["status", "list", "get", "members", "top", "analyze", "alarm", "events", "logs", "tasks", "wait"]),
-    (
-        "Change",
-        &[
-            "apply",
-            "diff",
-            "resize",
-            "upgrade",
-            "modify",
-            "settings",
-            "cancel",
-            "protect",
-            "hibernate",
-            "wake",
-            "delete",
-        ],
-    ),
+    ("Change", &["apply", "diff", "resize", "upgrade", "settings", "cancel", "protect", "hibernate", "wake", "delete"]),
     (
         "Maintain and repair",
         &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor"],
     ),
-    ("Back up and monitor", &["backup", "restore", "snapshot", "policy", "store", "prometheus", "silence"]),
-    ("Move in and out", &["attach", "migrate", "release"]),
-    ("Control access", &["auth", "internet", "access", "account", "key", "audit"]),
+    ("Back up and monitor", &["backup", "restore", "snapshot", "backup-policy", "store", "prometheus", "silence"]),
+    ("Move in and out", &["import", "attach", "migrate", "release"]),
+    ("Control access", &["auth", "internet", "access", "account", "audit"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
     ("Tools", &["context", "whoami", "api", "report", "completions", "version"]),
 ];

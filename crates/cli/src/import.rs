@@ -1,4 +1,4 @@
-//! `cetcd snapshot import`: creates an instance from a snapshot of another etcd cluster.
+//! `cetcd import`: creates an instance from a snapshot of another etcd cluster.
 
 use std::{
     fs::{File, Metadata},

@@ -59,8 +59,8 @@ pub struct Delete {
     /// Return as soon as the request is accepted
     #[arg(long)]
     no_wait: bool,
-    /// Seconds to wait before timing out
-    #[arg(long, default_value_t = 120)]
+    /// How long to wait, such as 90s or 1h
+    #[arg(long, default_value = "2m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 

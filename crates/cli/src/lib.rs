@@ -20,6 +20,7 @@ mod create;
 mod credentials;
 mod ctl;
 mod doctor;
+mod duration;
 mod events;
 mod exit;
 mod follow;
@@ -32,7 +33,6 @@ mod keys;
 mod login;
 mod members;
 mod migrate;
-mod modify;
 mod names;
 mod offers;
 mod operate;
@@ -40,6 +40,7 @@ mod output;
 mod parameters;
 mod password;
 mod policy;
+mod progress;
 mod prometheus;
 mod recover;
 mod reference;
@@ -200,6 +201,8 @@ enum Command {
     },
     /// Create an instance (an etcd cluster) and wait until it is running
     Create(create::Create),
+    /// Create an instance from a snapshot or data directory of another etcd cluster
+    Import(import::Import),
     /// Monitor and back up an etcd cluster that runs elsewhere
     Attach(attach::Attach),
     /// Disarm a NOSPACE or CORRUPT alarm of an attached cluster
@@ -228,7 +231,7 @@ enum Command {
     Resize(change::Resize),
     /// Upgrade etcd one member at a time and wait until it is done
     Upgrade(change::Upgrade),
-    /// Show or change disk size, certificate names, and etcd limits and timeouts
+    /// Show or change an instance's name, resources, history retention and etcd settings
     Settings(settings::Settings),
     /// Extend the period of a prepaid instance
     Renew(change::Renew),
@@ -256,12 +259,17 @@ enum Command {
     #[command(subcommand)]
     Snapshot(snapshot::Snapshots),
     /// Take a snapshot and wait until it is stored (same as `snapshot create`)
-    #[command(after_help = "To list, test or delete snapshots, see `cetcd snapshot --help`.")]
+    #[command(
+        after_help = "`cetcd backup list [ID]` lists snapshots. To test, compare or delete them, see `cetcd snapshot --help`."
+    )]
     Backup(snapshot::Create),
     /// Restore a snapshot in place or into a new instance (same as `snapshot restore`)
     Restore(restore::Restore),
     /// Manage backup schedules and retention
     #[command(subcommand)]
+    BackupPolicy(policy::Policies),
+    /// Same as `backup-policy`
+    #[command(hide = true, subcommand)]
     Policy(policy::Policies),
     /// Show how to recover from quorum loss. With --yes, run the recovery
     Recover(recover::Recover),
@@ -271,8 +279,9 @@ enum Command {
     Apply(apply::Apply),
     /// Show what `apply` would change
     Diff(apply::Apply),
-    /// Change the name, description, subnets, CPU, memory or history retention
-    Modify(modify::Modify),
+    /// Same as `settings`
+    #[command(hide = true)]
+    Modify(settings::Settings),
     #[command(flatten)]
     Operate(operate::Operate),
     #[command(flatten)]
@@ -313,11 +322,11 @@ enum Command {
     /// List or verify the audit log
     #[command(subcommand)]
     Audit(audit::Audit),
-    /// Manage accounts, each with its own instances and users (run on the server)
+    /// Manage accounts and their key pairs (run on the server)
     #[command(subcommand)]
-    Account(accounts::Accounts),
-    /// Manage API key pairs (run on the server)
-    #[command(subcommand)]
+    Account(accounts::Command),
+    /// Same as `account key`
+    #[command(hide = true, subcommand)]
     Key(keys::Keys),
     /// Back up, restore or recover cetcd's own state (run on the server)
     #[command(subcommand)]
@@ -433,7 +442,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Report(report) => report::run(&global, &report)?,
         Command::Apply(file) => apply::apply(&Client::open(&global)?, &file, global.output)?,
         Command::Diff(file) => return apply::diff(&Client::open(&global)?, &file, global.output),
-        Command::Modify(modify) => modify::run(&Client::open(&global)?, &modify)?,
+        Command::Modify(modify) => settings::modify(&Client::open(&global)?, &modify)?,
         Command::Hibernation(command) => hibernate::run(&Client::open(&global)?, &command)?,
         Command::Operate(command) => operate::run(&Client::open(&global)?, &command)?,
         Command::Inspect(command) => members::run(&Client::open(&global)?, &command, global.output)?,
@@ -441,10 +450,11 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Store(command) => store::run(&global, command)?,
         Command::Access(command) => access::run(&Client::open(&global)?, &command, global.output)?,
         Command::Audit(command) => return audit::run(&global, &command),
-        Command::Account(command) => accounts::run(&global, command)?,
-        Command::Key(key) => keys::run(&global, key)?,
+        Command::Account(accounts::Command::Accounts(command)) => accounts::run(&global, command)?,
+        Command::Account(accounts::Command::Key(key)) | Command::Key(key) => keys::run(&global, key)?,
         Command::Api(api) => api::run(&global, api)?,
         Command::Create(create) => create::run(&Client::open(&global)?, create, global.output)?,
+        Command::Import(wanted) => import::run(&global, &wanted)?,
         Command::Attach(attach) => attach::attach(&Client::open(&global)?, &attach, global.output)?,
         Command::Disarm(disarm) => attach::disarm(&Client::open(&global)?, &disarm)?,
         Command::Migrate(command) => migrate::run(&Client::open(&global)?, &command, global.output)?,
@@ -472,9 +482,11 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Tasks(tasks) => tasks::run(&Client::open(&global)?, &tasks, global.output)?,
         Command::Events(events) => events::run(&Client::open(&global)?, &events, global.output)?,
         Command::Snapshot(command) => snapshot::run(&global, &command)?,
-        Command::Backup(create) => snapshot::run(&global, &snapshot::Snapshots::Create(create))?,
+        Command::Backup(create) => snapshot::backup(&global, &create)?,
         Command::Restore(restore) => restore::run(&global, &restore)?,
-        Command::Policy(command) => policy::run(&Client::open(&global)?, &command, global.output)?,
+        Command::BackupPolicy(command) | Command::Policy(command) => {
+            policy::run(&Client::open(&global)?, &command, global.output)?
+        }
         Command::Release(release) => release::run(&Client::open(&global)?, &release)?,
         Command::Delete(delete) => instances::delete(&Client::open(&global)?, &delete)?,
     }

@@ -85,10 +85,10 @@ pub struct Start {
     #[arg(long)]
     default_limits: bool,
     /// The source's --heartbeat-interval [default: 100]
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::millis)]
     heartbeat_interval: Option<u64>,
     /// The source's --election-timeout [default: 1000]
-    #[arg(long, value_name = "MS")]
+    #[arg(long, value_name = "MS", value_parser = crate::duration::millis)]
     election_timeout: Option<u64>,
     /// Number of hosted members after the migration: 1, 3, 5, 7 or 9 [default: 3]
     #[arg(long)]

@@ -119,7 +119,7 @@ mod tests {
             ("cetcd settings a --heartbeat-interval 900", "ElectionTimeout", "--election-timeout"),
             ("cetcd snapshot restore a b --new c", "NewInstance.Name", "--new"),
             ("cetcd restore a b --new c --vpc x", "NewInstance.VpcId", "--vpc"),
-            ("cetcd policy create a b --keep 0", "BackupSettings.MaxBackupCount", "--keep"),
+            ("cetcd backup-policy create a b --keep 0", "BackupSettings.MaxBackupCount", "--keep"),
             ("cetcd create a --size 2 --json {}", "Size", "--size"),
         ] {
             assert_eq!(reworded(line, &format!("Size `{parameter}` x")), format!("Size `{argument}` x"), "{line}");

@@ -24,7 +24,7 @@ use super::{
     client::Client,
     members::print_members,
     names::instances,
-    output::{Format, cells, inform, print, print_data, say},
+    output::{Format, cells, inform, print, print_data, say, wrapped},
     titles,
 };
 
@@ -43,8 +43,8 @@ pub struct Wait {
     /// State to wait for
     #[arg(long = "for", value_enum, default_value_t = State::Healthy)]
     state: State,
-    /// Seconds to wait before timing out
-    #[arg(long, default_value_t = 600)]
+    /// How long to wait, such as 90s or 1h
+    #[arg(long, default_value = "10m", value_name = "DURATION", value_parser = crate::duration::seconds)]
     timeout: u64,
 }
 
@@ -177,9 +177,16 @@ pub fn print_health(id: &str, health: &DescribeEtcdHealthResponse, statuses: &[&
     let broken: Vec<_> = health.conditions.iter().flatten().filter(|condition| !condition.holds).collect();
     for condition in &broken {
         let EtcdCondition { since, reason, advice, .. } = condition;
-        say!("\n{} (since {since})\n  Cause: {reason}\n  Next: {advice}", titles::of_problem(condition, statuses))?;
+        paragraph(&format!(
+            "{} (since {since})\n  Cause: {reason}\n  Next: {advice}",
+            titles::of_problem(condition, statuses)
+        ))?;
     }
     Ok(broken.is_empty() && health.healthy)
+}
+
+fn paragraph(text: &str) -> Result<()> {
+    say!("\n{}", wrapped(text, &console::Term::stdout()))
 }
 
 fn last_backup(backups: &[EtcdBackup]) -> String {

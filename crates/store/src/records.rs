@@ -20,7 +20,7 @@
 //! | `/prometheus-status/{prom}` | [`PrometheusStatus`]; of those too that run elsewhere | the controller |
 //! | `/prometheus-secrets/{prom}` | [`PrometheusSecrets`], sealed | the API |
 //! | `/metrics-proxy` | [`MetricsProxy`](crate::metrics_proxy::MetricsProxy), sealed | the controller |
-//! | `auth/accounts/{account}`, `auth/users/{account}/{user}` | an account, a user with the IDs of its key pairs | `cetcd key` and the first start |
+//! | `auth/accounts/{account}`, `auth/users/{account}/{user}` | an account, a user with the IDs of its key pairs | `cetcd account key` and the first start |
 //! | `auth/keys/{secret_id}` | a key pair of the API, its secret key sealed | the same |
 //! | `seal/canary` | a known text, sealed: which master key the store has | [`crate::state`] |
 //! | `/usage/{month}/{account}/{id}` | [`UsageRecord`](cetcd_core::usage::UsageRecord), see [`crate::usage`] | the meter |

@@ -150,9 +150,9 @@ fn next_steps(state: State, instance: &Instance, status: &Status, progress: &Mig
     }
     if state == State::Finished && instance.spec.cluster.auto_compaction.is_none() {
         steps.push([
-            "If the source used automatic compaction, turn it on with `cetcd modify --keep-history`. It is not carried over."
+            "If the source used automatic compaction, turn it on with `cetcd settings --keep-history`. It is not carried over."
                 .to_owned(),
-            "若源集群开启了自动压缩，请用 `cetcd modify --keep-history` 重新开启。该设置不会随迁移保留。".to_owned(),
+            "若源集群开启了自动压缩，请用 `cetcd settings --keep-history` 重新开启。该设置不会随迁移保留。".to_owned(),
         ]);
     }
     for member in &progress.abandoned {
@@ -191,8 +191,8 @@ fn after_loss(state: State, instance: &Instance, status: &Status) -> Vec<[String
             [format!("{path} in the server's data directory"), format!("服务器数据目录下的 {path}")]
         };
         steps.push([
-            format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd snapshot import` with {place}."),
-            format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd snapshot import` 导入：{place_zh}。"),
+            format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd import` with {place}."),
+            format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd import` 导入：{place_zh}。"),
         ]);
     }
     steps.push([

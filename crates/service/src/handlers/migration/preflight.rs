@@ -35,8 +35,8 @@ fn is_loopback(url: &ClientUrl) -> bool {
 
 fn use_import(english: &str, chinese: &str) -> Error {
     unfit(
-        format!("{english} Move the data with `cetcd snapshot import` or `cetcd snapshot restore --new` instead."),
-        format!("{chinese}请改用 `cetcd snapshot import` 或 `cetcd snapshot restore --new` 迁移数据。"),
+        format!("{english} Move the data with `cetcd import` or `cetcd snapshot restore --new` instead."),
+        format!("{chinese}请改用 `cetcd import` 或 `cetcd snapshot restore --new` 迁移数据。"),
     )
 }
 
@@ -171,10 +171,10 @@ impl Service {
         let (url, cause) = (&target.url, error.evidence());
         Err(unfit(
             format!(
-                "cetcd cannot connect to the source's peer URL {url} ({cause}). Check the route and the firewall, that `PeerCredentials` are of the source's peer CA, and that the source accepts the certificate's name and address. A source with `--peer-auto-tls` has no peer CA: use `cetcd snapshot import` instead."
+                "cetcd cannot connect to the source's peer URL {url} ({cause}). Check the route and the firewall, that `PeerCredentials` are of the source's peer CA, and that the source accepts the certificate's name and address. A source with `--peer-auto-tls` has no peer CA: use `cetcd import` instead."
             ),
             format!(
-                "cetcd 无法连接源集群的 peer URL {url}（{cause}）。请检查路由和防火墙、`PeerCredentials` 是否属于源集群的 peer CA，以及源集群是否接受证书中的名称和地址。使用 `--peer-auto-tls` 的源集群没有 peer CA，请改用 `cetcd snapshot import`。"
+                "cetcd 无法连接源集群的 peer URL {url}（{cause}）。请检查路由和防火墙、`PeerCredentials` 是否属于源集群的 peer CA，以及源集群是否接受证书中的名称和地址。使用 `--peer-auto-tls` 的源集群没有 peer CA，请改用 `cetcd import`。"
             ),
         ))
     }

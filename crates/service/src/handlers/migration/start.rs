@@ -176,8 +176,8 @@ impl Service {
         let (major, minor) = (source.version.major, source.version.minor);
         if in_pods && !source.version.at_least(3, 5) {
             return Err(unfit(
-                "A migration to Kubernetes needs etcd 3.5 or later, because older members cannot pass the source's check of their pod addresses. Upgrade the source, or use `cetcd snapshot import`.",
-                "迁移到 Kubernetes 需要 etcd 3.5 或更高版本，因为更早版本的成员无法通过源集群对其 Pod 地址的检查。请升级源集群，或改用 `cetcd snapshot import`。",
+                "A migration to Kubernetes needs etcd 3.5 or later, because older members cannot pass the source's check of their pod addresses. Upgrade the source, or use `cetcd import`.",
+                "迁移到 Kubernetes 需要 etcd 3.5 或更高版本，因为更早版本的成员无法通过源集群对其 Pod 地址的检查。请升级源集群，或改用 `cetcd import`。",
             ));
         }
         let candidates = match given {
