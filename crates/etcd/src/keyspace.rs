@@ -25,9 +25,10 @@ pub use self::{
     tally::Usage,
 };
 use self::{kubernetes::Roots, tally::Tally, tree::Tree};
+use cetcd_wal::proto::{Value, fields, number};
+
 use crate::{
     bolt::page::{array, broken},
-    offline::{Value, fields, number},
     snapshot_file::Error,
 };
 

@@ -14,10 +14,11 @@ use std::{
     path::{Path, PathBuf},
 };
 
+use cetcd_wal::proto::number;
+
 use crate::{
     SnapshotCheck, SnapshotInfo,
     bolt::page::{self, MAGIC, PAGE_HEADER},
-    offline::number,
     snapshot::{HASH_BYTES, PAGE, SmallBuckets},
 };
 
