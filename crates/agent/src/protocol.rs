@@ -14,7 +14,7 @@ use cetcd_core::{
     instance::Internet,
     member::{LogRange, MemberCertificates, MemberSpec},
 };
-use cetcd_runtime::{EndpointSpec, NewData, Stop, WorkloadId, WorkloadSpec};
+use cetcd_runtime::{EndpointSpec, NewData, Stop, WorkloadId, WorkloadSpec, clients};
 use serde::{Deserialize, Serialize};
 
 pub const CALL: &str = "/v1/call";
@@ -141,6 +141,10 @@ pub enum Call {
     ObserveEndpoint {
         instance: InstanceId,
     },
+    Clients {
+        instance: InstanceId,
+        part: clients::Part,
+    },
     Traffic,
     Workload(WorkloadCall),
 }
@@ -228,6 +232,7 @@ impl Call {
             | Self::PlaceEndpoint { .. }
             | Self::PlacePublic { .. }
             | Self::ObserveEndpoint { .. }
+            | Self::Clients { .. }
             | Self::Traffic => return None,
         })
     }

@@ -203,6 +203,7 @@ impl Agent {
             }
             Call::RemoveEndpoint { instance } => result(endpoints.remove(&instance).await),
             Call::ObserveEndpoint { instance } => result(endpoints.observe(&instance).await),
+            Call::Clients { instance, part } => result(endpoints.clients(&instance, part).await),
             Call::Traffic => result(Ok(endpoints.traffic())),
             Call::Workload(call) => self.call_workloads(call).await,
         }

@@ -67,6 +67,7 @@ macro_rules! for_each_action {
             DescribeEtcdBackups,
             DescribeEtcdCertificates,
             DescribeEtcdCharge,
+            DescribeEtcdClients,
             DescribeEtcdConfiguration,
             DescribeEtcdCreatingProgress,
             DescribeEtcdCredentials,

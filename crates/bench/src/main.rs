@@ -8,6 +8,7 @@ mod api;
 mod backup;
 mod bare;
 mod by_hand;
+mod clients;
 mod create;
 mod defrag;
 mod endpoint;
@@ -107,6 +108,7 @@ enum Part {
     Gateway,
     Endpoint,
     Haproxy,
+    Clients,
     Memory,
     Backup,
     Defrag,
@@ -121,6 +123,7 @@ impl Part {
             Self::Gateway => "gateway",
             Self::Endpoint => "endpoint",
             Self::Haproxy => "haproxy",
+            Self::Clients => "clients",
             Self::Memory => "memory",
             Self::Backup => "backup",
             Self::Defrag => "defrag",
@@ -135,6 +138,7 @@ impl Part {
             Self::Gateway => gateway::measure(bench).await,
             Self::Endpoint => endpoint::measure(bench).await,
             Self::Haproxy => haproxy::measure(bench).await,
+            Self::Clients => clients::measure(bench).await,
             Self::Memory => memory::measure(bench).await,
             Self::Backup => backup::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,

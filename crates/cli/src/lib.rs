@@ -57,6 +57,7 @@ mod store;
 mod stored;
 mod tasks;
 mod titles;
+mod top;
 mod usage;
 mod values;
 

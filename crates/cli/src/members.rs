@@ -58,14 +58,8 @@ pub enum Inspect {
     },
     /// Print the logs of one member or all members
     Logs(Logs),
-    /// Show the resource usage of members, busiest first
-    Top {
-        /// Name or ID of the instance [default: all instances]
-        id: Option<String>,
-        /// Refresh every second until interrupted
-        #[arg(long, short)]
-        watch: bool,
-    },
+    /// Show the resource usage of members, or the busiest clients
+    Top(super::top::Top),
     /// Show etcd alarms. cetcd disarms those of a hosted instance once their cause is resolved
     Alarm {
         /// Name or ID of the instance
@@ -95,7 +89,7 @@ pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
             print_members(&client.call(&DescribeEtcdMembersRequest { instance_id: id.into() })?, format)
         }
         Inspect::Logs(wanted) => logs(client, wanted, format),
-        Inspect::Top { id, watch } => repeat(*watch, || top(client, id.as_deref(), *watch, format)),
+        Inspect::Top(top) => super::top::run(client, top, format),
         Inspect::Alarm { id } => alarms(client, id, format),
     }
 }
@@ -147,7 +141,7 @@ fn logs(client: &Client, logs: &Logs, format: Format) -> Result<()> {
     })
 }
 
-fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> Result<()> {
+pub fn top(client: &Client, id: Option<&str>, is_watching: bool, format: Format) -> Result<()> {
     let mut all = Vec::new();
     for instance in names::one_or_all(client, id)? {
         let answer = client.call(&DescribeEtcdMetricsRequest {

@@ -13,7 +13,7 @@ use cetcd_core::{
     InstanceId, instance::Internet, internet::PublicAddress, member_ports::ObservedPorts, network::EndpointKind,
     observed::ObservedPublic,
 };
-use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic};
+use cetcd_runtime::{EndpointSpec, EndpointView, Endpoints, Error, Placement, Traffic, clients};
 use futures::future::join_all;
 use serde_json::json;
 use tokio::{
@@ -196,6 +196,25 @@ impl Endpoints for Runtime {
             denied: 0,
             member_ports: ObservedPorts::default(),
         }))
+    }
+
+    async fn clients(&self, instance: &InstanceId, part: clients::Part) -> Result<Option<clients::Report>, Error> {
+        if self.on.endpoint != EndpointKind::Proxy {
+            return Ok(None);
+        }
+        let pods: Vec<String> = self.present()?.pods(PROXY).map(|pod| pod.name().to_owned()).collect();
+        let mut all = clients::Report::default();
+        for pod in pods {
+            let report = async { self.agent(&pod).ok()?.clients(instance, part).await.ok()? }.await;
+            match report {
+                Some(report) => {
+                    all.clients.extend(report.clients);
+                    all.links.extend(report.links);
+                }
+                None => all.missing.push(pod),
+            }
+        }
+        Ok(Some(all))
     }
 
     /// A Service counts nothing.

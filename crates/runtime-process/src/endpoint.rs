@@ -390,7 +390,7 @@ impl Endpoint {
         self.process.log()
     }
 
-    fn dir(&self) -> PathBuf {
+    pub fn dir(&self) -> PathBuf {
         self.process.dir().to_owned()
     }
 

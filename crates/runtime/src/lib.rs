@@ -22,6 +22,8 @@ use cetcd_core::InstanceId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast::{Receiver, error::RecvError};
 
+pub use cetcd_endpoint::clients;
+
 pub use self::{
     endpoints::{EndpointSpec, EndpointView, Endpoints, Traffic},
     error::{Error, SystemError},

@@ -154,9 +154,10 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     alert_metrics.register(&mut registry);
     let probe = storage_probe(&base, &backups);
     let imports = imports(&base, &backups, &world.leadership)?;
+    let clients: Arc<dyn cetcd_service::EndpointClients> = Arc::clone(&hosts) as _;
     let sites: Arc<dyn cetcd_service::MemberSites> = Arc::clone(&hosts) as _;
     let service = service(&base, (world.clusters(), hosts), Arc::new(ForHandlers::new(backups)), &monitor, &accounts)?;
-    let service = Service { sites: Some(sites), ..service };
+    let service = Service { sites: Some(sites), clients: Some(clients), ..service };
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -451,6 +452,7 @@ fn service(
         clusters,
         writer: Arc::clone(&base.admin) as _,
         logs,
+        clients: None,
         sites: None,
         storage,
         buckets: settings.backup.buckets()?,

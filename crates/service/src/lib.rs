@@ -56,6 +56,7 @@ pub use handlers::{
         snapshot::{RELEASE_SNAPSHOT_PATH, SnapshotPermit},
     },
     monitoring::{
+        clients::EndpointClients,
         discovery::{Discovery, StoredTargets},
         prometheus::PrometheusCatalogue,
     },

@@ -64,6 +64,8 @@ pub struct Service {
     pub writer: Arc<dyn DataWriter>,
     /// Reads the logs of members.
     pub logs: Arc<dyn MemberLogs>,
+    /// Asks endpoints about their clients.
+    pub clients: Option<Arc<dyn crate::EndpointClients>>,
     /// Describes where members run. Without it, no instance can be released.
     pub sites: Option<Arc<dyn MemberSites>>,
     /// Where backups are.

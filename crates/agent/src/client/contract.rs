@@ -21,7 +21,7 @@ use cetcd_core::{
 };
 use cetcd_runtime::{
     EndpointSpec, EndpointView, Endpoints, Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software,
-    Stop, Traffic,
+    Stop, Traffic, clients,
 };
 use tokio::sync::broadcast;
 
@@ -181,6 +181,10 @@ impl Endpoints for Remote {
     async fn observe(&self, instance: &InstanceId) -> Result<Option<EndpointView>, Error> {
         self.observed.lock().unwrap_or_else(PoisonError::into_inner).insert(instance.clone());
         self.call(Call::ObserveEndpoint { instance: instance.clone() }).await
+    }
+
+    async fn clients(&self, instance: &InstanceId, part: clients::Part) -> Result<Option<clients::Report>, Error> {
+        self.call(Call::Clients { instance: instance.clone(), part }).await
     }
 
     fn traffic(&self) -> BTreeMap<InstanceId, Traffic> {

@@ -3,6 +3,7 @@
 mod attributes;
 mod backups;
 mod certificates;
+mod clients;
 mod etcd_users;
 mod events;
 mod external;
@@ -31,6 +32,7 @@ mod users;
 pub use attributes::*;
 pub use backups::*;
 pub use certificates::*;
+pub use clients::*;
 pub use etcd_users::*;
 pub use events::*;
 pub use external::*;

@@ -4,6 +4,7 @@
 mod backup;
 mod billing;
 mod ca;
+mod clients;
 mod etcd_users;
 mod health;
 mod identity;
@@ -22,6 +23,7 @@ mod task;
 pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer};
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
 pub use ca::{EtcdCa, EtcdCaInput};
+pub use clients::EtcdClient;
 pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};
 pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,

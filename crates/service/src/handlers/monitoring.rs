@@ -1,5 +1,6 @@
 //! Health, events, metrics, Prometheus instances and silences.
 
+pub(crate) mod clients;
 pub(crate) mod discovery;
 pub(crate) mod events;
 pub(crate) mod health;

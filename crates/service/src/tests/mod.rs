@@ -163,6 +163,7 @@ impl Bench {
             clusters: cluster.clusters(),
             writer: cluster,
             logs: Arc::clone(&clusters) as _,
+            clients: None,
             sites: Some(Arc::new(release::Sites)),
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
