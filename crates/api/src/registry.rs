@@ -90,6 +90,7 @@ macro_rules! for_each_action {
             DescribeEtcdRegions,
             DescribeEtcdRoles,
             DescribeEtcdSilences,
+            DescribeEtcdSlowRequests,
             DescribeEtcdSnapshotPolicies,
             DescribeEtcdSnapshots,
             DescribeEtcdSubnets,

@@ -20,7 +20,10 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
-    ("Inspect", &["status", "list", "get", "members", "top", "analyze", "alarm", "events", "logs", "tasks", "wait"]),
+    (
+        "Inspect",
+        &["status", "list", "get", "members", "top", "slow", "analyze", "alarm", "events", "logs", "tasks", "wait"],
+    ),
     ("Change", &["apply", "diff", "resize", "upgrade", "settings", "cancel", "protect", "hibernate", "wake", "delete"]),
     (
         "Maintain and repair",

@@ -51,6 +51,7 @@ mod report;
 mod restore;
 mod settings;
 mod silence;
+mod slow;
 mod snapshot;
 mod status;
 mod store;
@@ -227,6 +228,8 @@ enum Command {
     Ctl(ctl::Ctl),
     /// Show what takes the space in an instance or a snapshot file
     Analyze(analyze::Analyze),
+    /// Show the slow requests that the members logged, and their clients
+    Slow(slow::Slow),
     /// Change the number of members and wait until they are serving
     #[command(visible_alias = "scale")]
     Resize(change::Resize),
@@ -462,6 +465,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::List(list) => instances::list(&Client::open(&global)?, &list, global.output)?,
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
+        Command::Slow(wanted) => slow::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
         Command::Ctl(ctl) => return ctl::run(&global, &ctl),
         Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,

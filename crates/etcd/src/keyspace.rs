@@ -20,7 +20,7 @@ use std::{
 
 pub use self::{
     file::open,
-    names::unescape,
+    names::{escape, group, unescape},
     report::{Growth, Kind, Report, Row, Table},
     tally::Usage,
 };

@@ -17,6 +17,7 @@ mod prometheus;
 mod query;
 mod release;
 mod settings;
+mod slow;
 mod snapshot;
 mod task;
 
@@ -46,5 +47,6 @@ pub use settings::{
     EtcdAdvancedSettings, EtcdAutoCompactionSettings, EtcdMonitorSettings, EtcdSecuritySettings,
     PrometheusCreationParam,
 };
+pub use slow::{EtcdSlowClient, EtcdSlowGroup};
 pub use snapshot::{EtcdBackupSettings, EtcdSnapshot, EtcdSnapshotPolicy};
 pub use task::{EtcdTaskInfo, TaskStepInfo};

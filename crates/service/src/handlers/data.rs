@@ -7,4 +7,5 @@ mod key_tree;
 pub(crate) mod keys;
 pub(crate) mod keyspace;
 pub(crate) mod members;
+pub(crate) mod names;
 pub(crate) mod rpc_methods;

@@ -9,3 +9,4 @@ pub(crate) mod prometheus;
 pub(crate) mod selection;
 mod shared_hosts;
 pub(crate) mod silences;
+pub(crate) mod slow;
