@@ -207,8 +207,8 @@ conditions! {
     QuotaLeft {
         Warning, alert: "EtcdQuotaNearlyUsed", next: "cetcd settings ID --disk-size GB",
         trouble: "the database is close to its quota" / "后端用量接近配额",
-        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
-            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
+        advice: "Writes are rejected once the quota is reached. `cetcd analyze ID` shows what takes the space, and `cetcd top ID --keys` who writes it. Delete keys and let automatic compaction run, or raise the quota with `cetcd settings ID --disk-size GB`."
+            / "配额用尽后将无法写入。`cetcd analyze ID` 可显示空间被什么占用，`cetcd top ID --keys` 可显示是谁在写入。请删除部分键并等待自动压缩，或用 `cetcd settings ID --disk-size GB` 提高配额。",
     }
     /// Little of the backends is free pages.
     Fragmentation {
@@ -228,8 +228,8 @@ conditions! {
     DiskFast {
         Warning, alert: "EtcdDiskSlow", next: "cetcd top ID",
         trouble: "disk latency is high" / "磁盘过慢",
-        advice: "Use a faster disk, or move other write-heavy workloads off this one. etcd needs a 99th percentile write latency of 10 ms or less."
-            / "请为成员更换更快的磁盘，或移走同一磁盘上的其他写入：etcd 要求 99% 的写入在 10 ms 内完成。",
+        advice: "Use a faster disk, or move other write-heavy workloads off this one. etcd needs a 99th percentile write latency of 10 ms or less. `cetcd slow ID` and `cetcd top ID --clients` show who loads the cluster."
+            / "请为成员更换更快的磁盘，或移走同一磁盘上的其他写入：etcd 要求 99% 的写入在 10 ms 内完成。`cetcd slow ID` 和 `cetcd top ID --clients` 可显示负载来自谁。",
     }
     /// Members reach each other in the time that etcd needs.
     PeersNear {
