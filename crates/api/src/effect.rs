@@ -86,6 +86,8 @@ effects! {
     // Other changes
     CREATES_INSTANCE: "creates an instance", "会创建实例",
         needs [CreateEtcdInstance];
+    TAKES_SNAPSHOT: "takes a snapshot", "会创建快照",
+        needs [CreateEtcdSnapshot];
     OPENS_PUBLIC_ADDRESS: "opens the public address to more networks", "会向更多网段开放公网地址",
         needs [EnableEtcdInternet];
     RESIZES: "changes the number of members", "会改变成员数量",

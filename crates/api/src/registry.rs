@@ -91,6 +91,7 @@ macro_rules! for_each_action {
             DescribeEtcdRoles,
             DescribeEtcdSilences,
             DescribeEtcdSlowRequests,
+            DescribeEtcdSnapshotDiff,
             DescribeEtcdSnapshotPolicies,
             DescribeEtcdSnapshots,
             DescribeEtcdSubnets,

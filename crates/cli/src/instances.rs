@@ -231,8 +231,11 @@ pub fn delete(client: &Client, delete: &Delete) -> Result<()> {
 
 /// Repeats the request while the service verifies the final backup of a hibernated instance.
 fn request_deletion(client: &Client, delete: &Delete) -> Result<()> {
-    let request =
-        DeleteEtcdInstanceRequest { instance_id: delete.id.clone(), discard_data: delete.discard_data.then_some(true) };
+    let request = DeleteEtcdInstanceRequest {
+        instance_id: delete.id.clone(),
+        discard_data: delete.discard_data.then_some(true),
+        ..Default::default()
+    };
     let began = Instant::now();
     while let Err(error) = client.call(&request) {
         let is_verifying =

@@ -130,7 +130,9 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
                 inform!("{error:#}\n{id}: trying an older snapshot");
                 if wanted.new.is_some() {
                     // This command created it a moment ago, and it never got any data.
-                    there.confirmed().call(&DeleteEtcdInstanceRequest { instance_id: restored, discard_data: None })?;
+                    there
+                        .confirmed()
+                        .call(&DeleteEtcdInstanceRequest { instance_id: restored, ..Default::default() })?;
                 }
                 tried.push(name);
             }

@@ -32,6 +32,9 @@ pub struct Settings {
     /// Subnet to move the members to (repeatable)
     #[arg(long = "subnet")]
     subnets: Vec<String>,
+    /// Whether deleting the instance also deletes its backups
+    #[arg(long, value_parser = ["on", "off"])]
+    delete_backups: Option<String>,
     /// CPU cores per member
     #[arg(long, requires = "memory")]
     cpu: Option<u64>,
@@ -106,13 +109,16 @@ fn apply(client: &Client, settings: &Settings) -> Result<bool> {
 }
 
 fn attributes(settings: &Settings) -> Option<ModifyEtcdAttributeRequest> {
-    let Settings { id, name, description, subnets, .. } = settings;
-    (name.is_some() || description.is_some() || !subnets.is_empty()).then(|| ModifyEtcdAttributeRequest {
-        instance_id: id.into(),
-        name: name.clone(),
-        description: description.clone(),
-        subnet_ids: (!subnets.is_empty()).then(|| subnets.clone()),
-        ..Default::default()
+    let Settings { id, name, description, subnets, delete_backups, .. } = settings;
+    (name.is_some() || description.is_some() || !subnets.is_empty() || delete_backups.is_some()).then(|| {
+        ModifyEtcdAttributeRequest {
+            instance_id: id.into(),
+            name: name.clone(),
+            enable_delete_cos: delete_backups.as_ref().map(|state| state == "on"),
+            description: description.clone(),
+            subnet_ids: (!subnets.is_empty()).then(|| subnets.clone()),
+            ..Default::default()
+        }
     })
 }
 

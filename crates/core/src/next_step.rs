@@ -6,7 +6,7 @@ use crate::{
     Instance, InstanceId, Status, Task,
     cancel::spec_without,
     clock::is_over,
-    condition::{self, ConditionKind},
+    condition::ConditionKind,
     migration::Migration,
     plan::restore::{awaits_backup, would_back_up},
     reason::Fact,
@@ -242,7 +242,10 @@ impl NextStep {
     /// The command with its explanation, in English and in Chinese.
     pub fn advice(&self, id: &InstanceId) -> [String; 2] {
         let texts = match self {
-            Self::Recover => return ConditionKind::Quorum.advice().map(|text| condition::for_instance(text, id)),
+            Self::Recover => [
+                "If the members that are down cannot be brought back, run COMMAND. It shows which data a forced recovery would keep, and changes nothing until you add `--yes`.",
+                "若故障成员无法恢复，请执行 COMMAND。它会显示强制恢复将保留哪些数据，加上 `--yes` 之后才会正式执行。",
+            ],
             Self::Wait => [
                 "A restore or a forced recovery is in progress. Follow it with COMMAND. If it keeps failing, fix the cause or restore another snapshot, which replaces it.",
                 "正在从快照恢复或强制恢复，可用 COMMAND 查看进度。若持续失败，请排除原因，或恢复其他快照以取代它。",

@@ -1,5 +1,6 @@
 //! Finds out what takes the space in an etcd database, in bounded memory. See `docs/design/keyspace-analysis.md`.
 
+mod diff;
 mod file;
 mod kubernetes;
 mod names;
@@ -19,6 +20,7 @@ use std::{
 };
 
 pub use self::{
+    diff::{Change, Diff, DiffPage, diff},
     file::open,
     names::{escape, group, unescape},
     report::{Growth, Kind, Report, Row, Table},

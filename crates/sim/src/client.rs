@@ -186,7 +186,7 @@ impl Client {
 
     /// Deletes an instance. One that is already gone is no error.
     pub async fn delete(&self, id: &InstanceId) -> Result<(), Error> {
-        let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string(), discard_data: None };
+        let request = api::DeleteEtcdInstanceRequest { instance_id: id.to_string(), ..Default::default() };
         match self.send::<api::DeleteEtcdInstance>(request).await {
             Err(error) if error.code() == Code::ResourceNotFound => Ok(()),
             done => done,

@@ -147,9 +147,12 @@ action! {
         access: Destroy on Instance("InstanceId"),
         // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
         states: RECORDS except [Migrating, Releasing],
-        effects: [DELETES_BACKUPS by ["InstanceId"]],
+        effects: [DELETES_BACKUPS by ["InstanceId"], TAKES_SNAPSHOT by ["FinalSnapshotName"]],
         extension: true,
-        errors: [InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound, ResourceUnavailable],
+        errors: [
+            FailedOperationResourceExistAlready, InternalErrorUnexpectedInternal, OperationDenied, ResourceNotFound,
+            ResourceUnavailable,
+        ],
         request: DeleteEtcdInstanceRequest {
             /// ID of the instance.
             "InstanceId" instance_id: String => example("etcd-abcd1234");
@@ -158,6 +161,10 @@ action! {
             /// `ResourceUnavailable` and can be repeated.
             /// An instance whose migration is still finishing also needs this, because the source can lose its quorum.
             "DiscardData" discard_data: Option<bool> => example("false");
+            /// Takes a snapshot with this new name, verifies it, and only then deletes the instance. Writes made after
+            /// the snapshot starts are not in it. While it is in progress, the request fails with `ResourceUnavailable`:
+            /// repeat it with the same name. If the snapshot fails, nothing is deleted. Default: no snapshot.
+            "FinalSnapshotName" final_snapshot_name: Option<String> => length(1, 128), example("final");
         }
         response: DeleteEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
@@ -183,6 +190,8 @@ action! {
             "Healthy" healthy: bool => example("true");
             /// The health conditions.
             "Conditions" conditions: Option<Vec<EtcdCondition>>;
+            /// Type of the failing condition to deal with first. Null if none fails.
+            "MainCondition" main_condition: Option<String> => example("Quorum");
             /// What cetcd is doing or waiting for, if that takes more than a moment. Null if the instance is in its
             /// desired state.
             "Activity" activity: Option<EtcdActivity>;
@@ -203,7 +212,7 @@ action! {
             "FinalBackupComplete" final_backup_complete: Option<bool> => example("true");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234"}"#,
-        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":""}],"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Healthy":true,"Conditions":[{"Type":"MembersHealthy","Holds":true,"Reason":"","Since":"2026-11-23T10:00:00Z","Advice":"","CausedBy":null}],"MainCondition":null,"Activity":null,"StaleSince":null,"DataLost":false,"SharedHosts":[],"Hibernation":null,"FinalBackup":null,"FinalBackupComplete":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }
 

@@ -38,7 +38,7 @@ pub use identity::{
 pub use import::{EtcdImport, EtcdImportWarning};
 pub use inspect::{EtcdAuditDropped, EtcdAuditRecord, EtcdKey, EtcdLease, EtcdMemberState, EtcdTaskStep};
 pub use instance::{Etcd, EtcdCertificate, EtcdCredential, EtcdMember, RPCMethod};
-pub use keyspace::{EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
+pub use keyspace::{EtcdKeyDifference, EtcdKeyspace, EtcdSpace, EtcdSpaceGrowth, EtcdSpaceRow, EtcdSpaceTable};
 pub use migration::{EtcdMigrationMember, EtcdPeerCredentials};
 pub use prometheus::{EtcdPrometheus, EtcdPrometheusWatched};
 pub use query::{EtcdSubnet, Filter, RegionInstance, VersionInstance};

@@ -287,6 +287,7 @@ impl Backups for StoredBackups {
                 deleting: false,
                 held_for: BTreeMap::new(),
                 raised_to: 0,
+                final_for: None,
                 location: None,
                 trouble: None,
                 test_error: String::new(),

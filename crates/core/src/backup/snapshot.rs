@@ -84,6 +84,9 @@ pub struct Snapshot {
     /// outlives its instance.
     #[serde(default)]
     pub raised_to: i64,
+    /// The generation of the instance, if a request to delete it asked for this snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub final_for: Option<u64>,
 }
 
 /// A removal that the storage refused.
@@ -227,6 +230,7 @@ impl Snapshot {
             deleting: false,
             held_for: BTreeMap::new(),
             raised_to: 0,
+            final_for: None,
         }
     }
 

@@ -74,8 +74,8 @@ conditions! {
     MembersHealthy {
         Warning, alert: "EtcdMemberDown", next: "cetcd logs ID",
         trouble: "a member is down" / "有成员不可用",
-        advice: "A member that exits is restarted automatically, and one that lost its data is replaced. If the member stays down, read its log with `cetcd logs ID MEMBER`."
-            / "已退出的成员会自动重启，丢失数据的成员会被替换。若没有恢复，请用 `cetcd logs ID MEMBER` 查看该成员的日志。",
+        advice: "A member that exits is restarted automatically. One that lost its data is replaced if the others have quorum. If the member stays down, read its log with `cetcd logs ID MEMBER`."
+            / "已退出的成员会自动重启，丢失数据的成员会在其余成员满足法定人数时被替换。若没有恢复，请用 `cetcd logs ID MEMBER` 查看该成员的日志。",
     }
     /// More than half of the voters serve.
     Quorum {
