@@ -121,6 +121,14 @@ pub enum Error {
         /// What it said.
         reason: String,
     },
+    /// Replaying archived entries did not give the data that the cluster had.
+    #[error("cannot replay the archive with etcd {version}: {reason}. Choose another moment, or restore a snapshot")]
+    Replay {
+        /// The version that replayed them.
+        version: EtcdVersion,
+        /// What went wrong.
+        reason: String,
+    },
     /// The operating system refused.
     #[error("cannot {doing}: {source}")]
     Io {

@@ -116,6 +116,11 @@ impl RestoreTool {
         parts.into_iter().try_for_each(Made::put_in_place)
     }
 
+    /// Defragments the database in the data directory of a stopped member of a job.
+    pub(crate) async fn defragment(&self, data: &Path) -> Result<()> {
+        self.run(&["defrag", &format!("--data-dir={}", data.display())], Some(data), LIMIT).await.map(drop)
+    }
+
     async fn make(&self, snapshot: &Path, member: &RestoredMember, made: &Made, bump: Option<u64>) -> Result<()> {
         let mut arguments = vec![
             "snapshot".to_owned(),

@@ -13,6 +13,7 @@ pub mod offline;
 mod pages;
 mod path;
 pub mod raft_index;
+pub mod replay;
 mod snapshot;
 pub mod snapshot_file;
 #[cfg(feature = "testing")]

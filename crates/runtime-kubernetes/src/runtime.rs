@@ -65,6 +65,8 @@ pub struct Memory {
     pub proxies: Option<BTreeSet<String>>,
     /// When a label of the route was last changed.
     pub routed_at: Option<Instant>,
+    /// Held during a replay, because all replays of an instance use the same pod name.
+    pub replaying: Arc<tokio::sync::Mutex<()>>,
 }
 
 struct RefusedExpansion {

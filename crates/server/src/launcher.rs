@@ -10,7 +10,7 @@ use async_trait::async_trait;
 use cetcd_backup::{RestoreTester, RestoreTool, RestoredMember, jobs};
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
+    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
 };
@@ -75,6 +75,12 @@ impl Software for HostSoftware {
         let tester =
             RestoreTester { work_dir: self.restore_tests.clone(), binaries: self.binaries(&test.version).await? };
         tester.test(file, test, jiff::Timestamp::now()).await.map_err(of_tool)
+    }
+
+    async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed, Error> {
+        let tester =
+            RestoreTester { work_dir: self.restore_tests.clone(), binaries: self.binaries(&job.version).await? };
+        tester.replay(file, job).await.map_err(of_tool)
     }
 
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {

@@ -11,7 +11,7 @@ use std::{
 use async_trait::async_trait;
 use cetcd_core::{
     EtcdVersion, InstanceId,
-    backup::{RestoreFindings, RestoreTest},
+    backup::{Replay, Replayed, RestoreFindings, RestoreTest},
     disk::Disk,
     instance::Internet,
     internet::PublicAddress,
@@ -141,6 +141,10 @@ impl Software for Remote {
 
     async fn test_restore(&self, file: &Path, test: &RestoreTest) -> Result<RestoreFindings, Error> {
         self.send_snapshot(TEST, RESTORE_TEST, test, file).await
+    }
+
+    async fn replay(&self, file: &Path, job: &Replay) -> Result<Replayed, Error> {
+        self.exchange_database(file, job).await
     }
 
     async fn raises_revisions(&self, version: &EtcdVersion) -> Result<bool, Error> {

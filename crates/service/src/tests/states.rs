@@ -105,7 +105,8 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
         }
         State::Restoring => {
             let (source, snapshot) = (id.clone(), "test".to_owned());
-            spec.requests.restore = Some(Restore { id: "r".into(), source, snapshot, object: None, skip_backup: true });
+            spec.requests.restore =
+                Some(Restore { id: "r".into(), source, snapshot, object: None, moment: None, skip_backup: true });
             status.restore =
                 RestoreState::UnderWay(Restoring { id: "r".into(), committed: true, ..Restoring::default() });
             (Some(TaskKind::RestoreRemoteSnapshot), "restore")

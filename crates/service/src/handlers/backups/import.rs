@@ -231,6 +231,7 @@ impl Service {
             source: import.instance.clone(),
             snapshot: SNAPSHOT_NAME.to_owned(),
             object: Some(import.object.clone()),
+            moment: None,
             skip_backup: false,
         };
         let origins = Origins { version: version.clone(), bytes: summary.info.bytes, like: None };

@@ -79,6 +79,7 @@ impl Handler<RestoreEtcdSnapshot> for Service {
             source: source.clone(),
             snapshot: name.clone(),
             object: Some(snapshot.object.clone()),
+            moment: None,
             skip_backup: request.skip_backup.unwrap_or(false),
         };
         let instance_id = match &request.new_instance {
