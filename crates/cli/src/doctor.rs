@@ -290,7 +290,15 @@ fn certificate(settings: &Settings) -> Result<Found> {
 
 /// Members have loopback addresses of their own: only what listens on every address is in their way.
 fn ports() -> Result<Found> {
-    for port in [2379, 2380] {
+    let Err(error) = bind_ports([2379, 2380]) else {
+        return Ok(Found::Well("members can listen on ports 2379 and 2380".to_owned()));
+    };
+    bind_ports([12379, 12380])?;
+    Ok(Found::Warning(format!("{error}. Until it stops, new members use ports 12379 and 12380")))
+}
+
+fn bind_ports(ports: [u16; 2]) -> Result<()> {
+    for port in ports {
         let advice = || {
             format!(
                 "members cannot listen on port {port}. Find the process that uses it with `ss -ltnp sport = {port}`"
@@ -298,7 +306,7 @@ fn ports() -> Result<Found> {
         };
         TcpListener::bind((std::net::Ipv4Addr::new(127, 255, rand::random(), 254), port)).with_context(advice)?;
     }
-    Ok(Found::Well("members can listen on ports 2379 and 2380".to_owned()))
+    Ok(())
 }
 
 fn service(global: &Global, settings: &Settings) -> Result<Found> {

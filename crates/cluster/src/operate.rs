@@ -171,6 +171,10 @@ impl ClusterReader for ClusterClient {
         read.unwrap_or_else(|_| Err(too_slow(self.options.timeout))).map_err(|reason| not_serving(target, reason))
     }
 
+    async fn tokens(&self, target: &Target) -> Result<crate::Tokens> {
+        Box::pin(self.at(target, |session| async move { session.tokens().await })).await
+    }
+
     async fn check_peer(&self, target: &Target) -> Result<()> {
         let checked = tokio::time::timeout(self.options.timeout, crate::peer::check(target)).await;
         checked.unwrap_or_else(|_| Err(too_slow(self.options.timeout))).map_err(|reason| not_serving(target, reason))

@@ -49,6 +49,11 @@ pub trait ClusterReader: Send + Sync + 'static {
         Ok(None)
     }
 
+    /// The kind of token that an external member issues.
+    async fn tokens(&self, _target: &Target) -> Result<crate::Tokens, Error> {
+        Err(Error::NoMemberToAsk)
+    }
+
     /// Requests `/version` at a member's peer URL, with the target's certificate as a peer's.
     async fn check_peer(&self, target: &Target) -> Result<(), Error>;
 

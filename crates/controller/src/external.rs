@@ -7,7 +7,7 @@ pub(crate) mod backups;
 mod job;
 mod record;
 pub(crate) mod revision;
-mod survey;
+pub(crate) mod survey;
 mod world;
 
 use std::sync::Arc;

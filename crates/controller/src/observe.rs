@@ -56,6 +56,7 @@ pub(crate) struct Memory {
     gave_way: u8,
     /// The history of a migration's source, which may be ahead of the stored one.
     history: History,
+    surveyor: crate::external::survey::Surveyor,
     /// What was last seen of auth.
     auth: Option<SeenAuth>,
     /// Whose data members have, by their disks.
@@ -127,7 +128,12 @@ pub(crate) async fn observe(
         .as_ref()
         .is_some_and(|c| status.members.iter().all(|member| c.prints.contains_key(&member.ordinal)));
     let mut through = through(instance, status, &members, certificates.as_deref());
-    let (mut source, mut of_source) = Box::pin(source::observe(world, instance, status, &members)).await;
+    // Only the reconciler needs the source's details.
+    if memory.revisions.is_some() && instance.spec.requests.migration.is_some() {
+        memory.surveyor.expire(0, world.clock.now());
+    }
+    let (mut source, mut of_source) =
+        Box::pin(source::observe(world, instance, status, &members, &mut memory.surveyor)).await;
     through.extend_from_slice(&of_source);
     let mut cluster = ends.unless_one_comes(observe_cluster(world, instance, &through)).await?;
     // After the member list was read, so that a source that is wiped in between is noticed.

@@ -94,6 +94,26 @@ pub struct MemberCertificates {
     /// The revoked certificates of clients, a CRL in DER. It never has no bytes where clients are asked for certificates: etcd
     /// would refuse every client.
     pub revoked: Vec<u8>,
+    /// The key for JWT tokens. Without one, the member uses simple tokens.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub jwt: Option<JwtKey>,
+}
+
+/// How members sign JWT tokens.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct JwtKey {
+    /// etcd's `sign-method`.
+    pub method: String,
+    /// A private key in PEM, or an HMAC secret.
+    pub key: String,
+    /// The lifetime of a token.
+    pub ttl_minutes: i64,
+}
+
+impl fmt::Debug for JwtKey {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("JwtKey(redacted)")
+    }
 }
 
 /// A CRL that names no certificate, in DER. etcd looks only for serial numbers in it, so that it need not be of the CA.
@@ -127,6 +147,11 @@ pub struct MemberPaths {
 }
 
 impl MemberPaths {
+    /// The file of [`MemberCertificates::jwt`].
+    pub fn jwt_key(&self) -> PathBuf {
+        self.peer_cert.with_file_name("jwt.key")
+    }
+
     /// The file of [`MemberCertificates::peer_client`].
     pub fn peer_client_cert(&self) -> PathBuf {
         self.peer_cert.with_file_name("peer-client.crt")
@@ -134,9 +159,10 @@ impl MemberPaths {
 }
 
 impl MemberSpec {
-    /// The address in its peer URL.
+    /// The address at which its peer certificate is served and valid.
     pub fn advertised_peer(&self) -> SocketAddr {
-        self.migration.and_then(|migrating| migrating.exposed).map_or(self.peer, |exposed| exposed.advertised)
+        let exposed = self.migration.and_then(|migrating| migrating.exposed);
+        exposed.filter(|exposed| exposed.plain.is_none()).map_or(self.peer, |exposed| exposed.advertised)
     }
 
     /// The member's name.

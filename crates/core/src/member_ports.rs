@@ -4,7 +4,10 @@ use std::net::SocketAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Instance, Status, membership, observed::Observed, plan::serves, slots::slots, status::MemberRecord};
+use crate::{
+    Instance, Status, membership, migration::PeerRelay, observed::Observed, plan::serves, slots::slots,
+    status::MemberRecord,
+};
 
 /// An endpoint on etcd's registered port has its IP address to itself.
 const CLIENT_PORT: u16 = 2379;
@@ -41,7 +44,7 @@ impl MemberPorts {
 }
 
 /// How the endpoint serves one ordinal. Lists of these are indexed by ordinal.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberRoute {
     /// The port on the private address.
     pub private: Option<u16>,
@@ -49,6 +52,9 @@ pub struct MemberRoute {
     pub public: Option<u16>,
     /// The voter with this ordinal. Without one, the ports lead to any healthy member.
     pub member: Option<SocketAddr>,
+    /// The relay to its plain peer port, during a migration.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub peer: Option<PeerRelay>,
 }
 
 /// One observation of an endpoint's member ports. The default is that of a runtime without them.
@@ -86,6 +92,12 @@ pub fn routes(instance: &Instance, status: &Status, observed: &Observed, backend
         private: private_address(status, ordinal).map(|address| address.port()),
         public: status.public.as_ref().and_then(|public| public.member_port(ordinal)),
         member: status.member(ordinal).filter(keeps_port).map(|record| record.client),
+        peer: instance
+            .spec
+            .requests
+            .migration
+            .as_ref()
+            .and_then(|open| open.options.relay(status.member(ordinal)?.exposed?)),
     };
     (0..MemberPorts::of(status).count).map(route).collect()
 }

@@ -197,7 +197,19 @@ impl NextStep {
     pub fn answers(&self, kind: ConditionKind) -> bool {
         let is_about_cluster = kind.is_about_serving() || kind == ConditionKind::Reconciled;
         match self {
-            Self::ReadMigration => is_about_cluster || kind == ConditionKind::HistoryKept,
+            Self::ReadMigration => {
+                is_about_cluster
+                    || kind.is_vital()
+                    || matches!(
+                        kind,
+                        ConditionKind::HistoryKept
+                            | ConditionKind::QuotaLeft
+                            | ConditionKind::Fragmentation
+                            | ConditionKind::CertificatesFresh
+                            | ConditionKind::ClientCertificatesValid
+                            | ConditionKind::VersionSupported
+                    )
+            }
             Self::SupplyPassword
             | Self::AdmitPod
             | Self::Restore

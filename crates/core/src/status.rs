@@ -398,7 +398,7 @@ impl MemberRecord {
 
     /// Where its peers are to reach it.
     pub fn peer_url(&self) -> String {
-        format!("https://{}", self.exposed.map_or(self.peer, |exposed| exposed.advertised))
+        self.exposed.map_or_else(|| self.own_peer_url(), |exposed| exposed.url())
     }
 
     /// Its peer URL outside a migration.
@@ -408,7 +408,7 @@ impl MemberRecord {
 
     /// The addresses that are reserved for it.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> + use<> {
-        [self.client, self.peer].into_iter().chain(self.exposed.map(|exposed| exposed.listen))
+        [self.client, self.peer].into_iter().chain(self.exposed.into_iter().flat_map(Exposed::addresses))
     }
 
     /// Whether that is the only one of `urls`: what the cluster's list should say of it.
@@ -419,7 +419,7 @@ impl MemberRecord {
     /// Whether that is `url`.
     pub fn is_at(&self, url: &str) -> bool {
         let address: Option<SocketAddr> = url.strip_prefix("https://").and_then(|address| address.parse().ok());
-        address == Some(self.peer) || self.exposed.is_some_and(|exposed| address == Some(exposed.advertised))
+        address == Some(self.peer) || self.exposed.is_some_and(|exposed| url == exposed.url())
     }
 }
 

@@ -12,6 +12,7 @@ pub mod keyspace;
 pub mod offline;
 mod pages;
 mod path;
+pub mod peer_log;
 pub mod raft_index;
 pub mod replay;
 mod snapshot;

@@ -143,6 +143,9 @@ impl Member {
             files::private_dir(&to_write.data)?;
             put_or_remove(&to_write.ca, certificates.ca.as_bytes())?;
             put_or_remove(&to_write.peer_ca, certificates.peer_ca.as_bytes())?;
+            if let Some(jwt) = &certificates.jwt {
+                files::put(&to_write.jwt_key(), jwt.key.as_bytes())?;
+            }
             put_shown(&to_write, &certificates)
         };
         blocking(write).await.map_err(Error::io(format!(

@@ -315,7 +315,12 @@ impl Client {
             Change::Wake => self.send::<api::WakeEtcdInstance>(api::WakeEtcdInstanceRequest { instance_id }).await,
             Change::FinishMigration | Change::ForceFinish => {
                 let force = Some(matches!(change, Change::ForceFinish));
-                self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest { instance_id, force }).await
+                self.send::<api::FinishEtcdMigration>(api::FinishEtcdMigrationRequest {
+                    instance_id,
+                    force,
+                    ..Default::default()
+                })
+                .await
             }
             Change::AbortMigration | Change::ForceAbort => {
                 let force = Some(matches!(change, Change::ForceAbort));

@@ -15,7 +15,7 @@ use cetcd_core::{
     external::{Attachment, ExternalMember, ExternalStatus},
     instance::{Security, Spec},
     member::{KeyPair, MemberCertificates, MemberSpec, Start},
-    migration::{Goal, Migration, Stage},
+    migration::{Goal, Migration, Options, Stage},
 };
 use cetcd_service::accounts::ROOT_ACCOUNT;
 use cetcd_store::{
@@ -156,11 +156,20 @@ fn begin(seed: u64) -> Result<Scenario, String> {
     "subnet-abcd1234".clone_into(&mut spec.cluster.service_subnet_id);
     spec.cluster.subnet_ids = vec!["subnet-abcd1234".to_owned()];
     let peer_address = Some([192, 0, 2, 100].into());
-    spec.requests.migration = Some(Box::new(Migration { generation: 2, source, goal: Goal::Join, peer_address }));
+    spec.requests.migration = Some(Box::new(Migration {
+        generation: 2,
+        source,
+        goal: Goal::Join,
+        peer_address,
+        options: Options::default(),
+    }));
     let (account, region, created_at) = (ROOT_ACCOUNT.to_owned(), REGION.to_owned(), world.clock.now());
     let instance = Instance { id: id.clone(), account, region, created_at, generation: 2, spec };
-    let credentials =
-        PeerCredentials { ca: ca.cert.clone(), identity: PeerIdentity::Authority { signer: ca, chain: String::new() } };
+    let credentials = PeerCredentials {
+        ca: ca.cert.clone(),
+        identity: PeerIdentity::Authority { signer: ca, chain: String::new() },
+        jwt: None,
+    };
     let txn = Txn::new()
         .then(records::put_instance(&instance))
         .then(records::put_status(&id, &status))

@@ -44,11 +44,19 @@ pub(crate) async fn take_now(
         return Err(Error::Conflict { what: format!("the snapshot {}", snapshot.name) });
     }
     let since = world.clock.now();
-    // During a migration, the source is backed up for as long as no hosted member serves.
-    let source = match source(cluster) {
-        Some(hosted) => Some(hosted),
-        None => external::backups::source(&world.clusters(), cluster).await,
-    };
+    // During a migration, the source is backed up if no hosted member serves or if they lack some of its writes.
+    let lacks_writes = !cluster.status.difference_from_source().is_empty() && !cluster.status.has_lost_history();
+    let mut source = source(cluster).filter(|_| !lacks_writes);
+    if source.is_none() {
+        source = external::backups::source(&world.clusters(), cluster).await;
+    }
+    // A scheduled snapshot of a member that is cut off would hide that the newest writes are not backed up.
+    if source.is_none()
+        && snapshot.policy().is_none()
+        && let Some(open) = &cluster.instance.value.spec.requests.migration
+    {
+        source = external::backups::newest_hosted(&world.clusters(), cluster, open.source.cluster_id).await;
+    }
     let taken = match source {
         Some(source) => match log_in(world, &snapshot, &source.target).await? {
             Ok(login) => world.backups.take(&snapshot, &Source { login, ..source }).await,

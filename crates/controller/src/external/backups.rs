@@ -43,8 +43,8 @@ pub(crate) async fn source(clusters: &Clusters, seen: &Cluster<'_>) -> Option<So
     })
 }
 
-/// Chooses the hosted member with the highest revision, after the source has lost data. A snapshot needs no quorum.
-async fn newest_hosted(clusters: &Clusters, seen: &Cluster<'_>, cluster_id: u64) -> Option<Source> {
+/// Chooses the hosted member with the highest revision, if the source is down or has lost data. A snapshot needs no quorum.
+pub(crate) async fn newest_hosted(clusters: &Clusters, seen: &Cluster<'_>, cluster_id: u64) -> Option<Source> {
     let instance = &seen.instance.value;
     let asked = seen.status.members.iter().map(|record| async move {
         let target = target(instance, record.client, seen.certificates)?;

@@ -23,6 +23,9 @@ pub struct History {
     pub highest: i64,
     /// The fall that the owner has not accepted yet. It stays when new writes raise the revision again.
     pub fall: Option<Fall>,
+    /// Whether the source of a migration has stopped matching the hosted voters, and the owner has not accepted that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub diverged: bool,
     stored_at: Option<Timestamp>,
     /// The value of `Requests::rebuilds_accepted` that this history began with.
     accepted: u64,
@@ -85,7 +88,9 @@ impl History {
 
     /// Describes the fall. Empty if there is none.
     pub fn loss(&self) -> Reason {
-        let Some(Fall { from, to, snapshot }) = self.fall.clone() else { return Reason::default() };
+        let Some(Fall { from, to, snapshot }) = self.fall.clone() else {
+            return self.diverged.then_some(Fact::SourceDiverged).into();
+        };
         Reason::from(Fact::RevisionFell { from, to }).and(snapshot.map(|name| Fact::SnapshotBeforeFall { name }))
     }
 

@@ -611,6 +611,29 @@ facts! {
     SourceIsSplit
         "the source no longer shares its history with the hosted members, whose data is kept"
         / "源集群与托管成员的历史已不一致，托管成员的数据会被保留",
+    SourceDiverged
+        "the source and the hosted voters have different revisions at the same raft index. A source that was restored from a snapshot may have applied writes twice"
+        / "源集群与托管的投票成员在相同 raft 索引处的修订版本不同。从快照恢复的源集群可能重复应用了部分写入",
+    SidesDiffer { ordinals: Vec<u32> }
+        "the revision of the hosted {ordinals} differs from the source's at the same raft index"
+        / "托管的{ordinals} 在相同 raft 索引处的修订版本与源集群不同",
+    SidesNotCompared "the revisions of the two sides could not be compared yet" / "暂时未能比较双方的修订版本",
+    InSource { because: Reason } "in the source cluster, {because}" / "源集群：{because}",
+    HostedMemberLeads
+        "a hosted member is the leader, which suspends the source's automatic compaction"
+        / "Leader 是托管成员，源集群的自动压缩因此暂停",
+    WouldMakeTie { ordinal: u32 }
+        "member {ordinal} leaves until the finish, because a promotion costs the source its majority"
+        / "成员 {ordinal} 被提升会使源集群失去多数，因此它暂时退出，到完成迁移时再加入",
+    JoinUntested
+        "the source promoted the hosted member before its connections and revision were checked, so it was removed. Check the firewalls and the etcd versions, then abort and start again"
+        / "源集群在连接和修订版本检查通过之前就提升了托管成员，该成员已被移除。请检查防火墙和 etcd 版本，然后中止迁移并重新开始",
+    SourceLacksMajority { id: String }
+        "the source no longer has a majority of the votes. Run `cetcd migrate finish {id} --force`, or abort the migration"
+        / "源集群已不再拥有多数投票。请执行 `cetcd migrate finish {id} --force`，或中止迁移",
+    OnlyLearnerIsLeft { id: String }
+        "the source is down, and etcd cannot restart a cluster from a learner. `cetcd migrate status {id}` shows how to copy the data to a new instance"
+        / "源集群已停止服务，而 etcd 无法从 learner 重建集群。可用 `cetcd migrate status {id}` 查看如何将数据复制到新实例",
     SourceLeads "the leader is a member of the source" / "Leader 仍是源集群的成员",
     SourceIsReplaced { name: String }
         "the migration is finishing, and the source's member {name} is still in the cluster"

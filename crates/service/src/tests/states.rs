@@ -76,7 +76,13 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
         }
         State::Migrating | State::Finishing => {
             let goal = if state == State::Finishing { Goal::Finish } else { Goal::Join };
-            let migration = Migration { generation, source: external::attachment(), goal, peer_address: None };
+            let migration = Migration {
+                generation,
+                source: external::attachment(),
+                goal,
+                peer_address: None,
+                options: cetcd_core::migration::Options::default(),
+            };
             spec.requests.migration = Some(Box::new(migration));
             status.migration = cetcd_core::migration::begun(&instance, &status).unwrap().migration;
             status.migration.as_mut().unwrap().stage = cetcd_core::migration::Stage::Ready;

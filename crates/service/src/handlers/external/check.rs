@@ -26,7 +26,7 @@ use crate::{
 };
 
 /// The limit for the whole check. It is below the timeouts of the API's clients.
-const CHECK_WITHIN: Duration = Duration::from_secs(15);
+const CHECK_WITHIN: Duration = Duration::from_secs(40);
 
 /// The parameters that AttachEtcdCluster and ModifyEtcdAttachment share.
 pub(super) struct Given {

@@ -71,7 +71,7 @@ impl Handler<RecoverEtcdInstance> for Service {
 
 /// What the controller last recorded of the loss, and what a recovery would do about it.
 fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> RecoverEtcdInstanceResponse {
-    let reason = context.text(&story(status));
+    let reason = context.text(&story(instance, status));
     let (recoverable, survivors, chosen): (_, &[Survivor], _) = match status.map(|status| &status.quorum) {
         None | Some(QuorumState::Held) => (false, &[], None),
         Some(QuorumState::Lost(loss)) => (loss.is_recoverable(), &loss.survivors, loss.choice()),
@@ -89,7 +89,10 @@ fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> Rec
 }
 
 /// What is lost, and what a recovery would keep.
-fn story(status: Option<&Status>) -> Reason {
+fn story(instance: &Instance, status: Option<&Status>) -> Reason {
+    if status.is_some_and(Status::is_stranded) {
+        return Fact::OnlyLearnerIsLeft { id: instance.id.to_string() }.into();
+    }
     let story = status.and_then(|status| status.quorum.describe());
     story.unwrap_or_else(|| Fact::NothingToRecover.into())
 }
@@ -109,7 +112,7 @@ fn login_rejected(instance: &Instance) -> Error {
 }
 
 fn nothing_to_recover(instance: &Instance, status: Option<&Status>) -> Error {
-    let (id, reason) = (&instance.id, story(status));
+    let (id, reason) = (&instance.id, story(instance, status));
     let [en, zh] = [reason.english(), reason.chinese()];
     Error::new(
         Code::OperationDenied,

@@ -64,7 +64,10 @@ fn client_url(id: u64) -> String {
 
 fn record(ordinal: u8) -> MemberRecord {
     let address = SocketAddr::from(([192, 0, 2, 10], 32_000 + u16::from(ordinal)));
-    MemberRecord { exposed: Some(Exposed { listen: address, advertised: address }), ..testing::member(ordinal) }
+    MemberRecord {
+        exposed: Some(Exposed { listen: address, advertised: address, plain: None }),
+        ..testing::member(ordinal)
+    }
 }
 
 impl Model {
@@ -80,7 +83,13 @@ impl Model {
             restore_tests: None,
         };
         let mut instance = testing::instance(size);
-        let open = Migration { generation: 1, source: attachment, goal: Goal::Join, peer_address: None };
+        let open = Migration {
+            generation: 1,
+            source: attachment,
+            goal: Goal::Join,
+            peer_address: None,
+            options: migration::Options::default(),
+        };
         instance.spec.requests.migration = Some(Box::new(open));
         let external = |id: u64| ExternalMember {
             ordinal: u32::try_from(id).unwrap(),
