@@ -70,6 +70,10 @@ pub enum Call {
         instance: InstanceId,
         ordinal: u32,
     },
+    V2Data {
+        instance: InstanceId,
+        ordinal: u32,
+    },
     Examine {
         instance: InstanceId,
         ordinal: u32,
@@ -229,6 +233,7 @@ impl Call {
             Self::RemoveEndpoint { instance } => format!("remove-route {instance}"),
             Self::Workload(call) => return call.change(),
             Self::Place { .. }
+            | Self::V2Data { .. }
             | Self::Examine { .. }
             | Self::Log { .. }
             | Self::Observe { .. }

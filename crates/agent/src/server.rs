@@ -182,6 +182,7 @@ impl Agent {
             }
             Call::Stop { instance, ordinal, stop } => result(members.stop(&instance, ordinal, stop).await),
             Call::Remove { instance, ordinal } => result(members.remove(&instance, ordinal).await),
+            Call::V2Data { instance, ordinal } => result(members.v2_data(&instance, ordinal).await),
             Call::Examine { instance, ordinal } => result(members.examine(&instance, ordinal).await),
             Call::RemoveLeftovers { instance, ordinal } => result(members.remove_leftovers(&instance, ordinal).await),
             Call::Log { instance, ordinal, range } => result(members.log(&instance, ordinal, range).await),

@@ -11,7 +11,7 @@ use cetcd_api::{
     structures::Etcd,
     values::AlarmType,
 };
-use cetcd_core::external::{LABEL, VPC_ID};
+use cetcd_core::external::{FIRST_SNAPSHOT, LABEL, VPC_ID};
 
 use super::{
     address::program,
@@ -131,10 +131,29 @@ pub fn attach(client: &Client, attach: &Attach, format: Format) -> Result<()> {
     }
     inform!(
         "Attached {id} ({LABEL}). cetcd monitors it and backs it up every hour, and changes it only on request.\n\
-         Next: {} status {id}",
+         {}\nNext: {} status {id}",
+        first_snapshot(client, id),
         program()
     );
     Ok(())
+}
+
+/// Waits a while for the first snapshot, and describes its state.
+fn first_snapshot(client: &Client, id: &str) -> String {
+    let (began, list) = (Instant::now(), format!("{} snapshot list {id}", program()));
+    while let Ok(snapshot) = super::snapshot::one(client, id, FIRST_SNAPSHOT) {
+        if let Some(revision) = snapshot.revision {
+            return format!("Took the snapshot `{FIRST_SNAPSHOT}` at revision {revision}.");
+        }
+        if !snapshot.failed_msg.is_empty() {
+            return format!("warning: the first snapshot failed: {}. See `{list}`.", snapshot.failed_msg);
+        }
+        if began.elapsed() > FIRST_CHECK_WITHIN {
+            break;
+        }
+        std::thread::park_timeout(POLL_EVERY);
+    }
+    format!("The first snapshot was requested. Follow it with `{list}`.")
 }
 
 /// Disarms the alarm and waits.

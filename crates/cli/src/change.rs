@@ -47,6 +47,9 @@ pub struct Upgrade {
     /// Version to upgrade to, such as v3.5.30. Must be in the same or the next minor version [default: the newest such
     /// version that is installed]
     version: Option<String>,
+    /// Let an upgrade to 3.6 delete the v2 data that a migration brought
+    #[arg(long)]
+    discard_v2_data: bool,
     #[command(flatten)]
     wait: Wait,
 }
@@ -89,7 +92,11 @@ pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
     if let Ok(instance) = client.instance(&upgrade.id) {
         warn_about_upgrade(&upgrade.id, &instance.version, &version);
     }
-    let request = UpgradeEtcdInstanceRequest { instance_id: upgrade.id.clone(), etcd_version: version };
+    let request = UpgradeEtcdInstanceRequest {
+        instance_id: upgrade.id.clone(),
+        etcd_version: version,
+        discard_v2_data: upgrade.discard_v2_data.then_some(true),
+    };
     change(client, &upgrade.id, &request, &upgrade.wait)
 }
 

@@ -45,6 +45,9 @@ pub enum Migrate {
         /// Refuse if the source has open watch or lease streams, or if they cannot be counted
         #[arg(long)]
         refuse_if_clients: bool,
+        /// Finish although the source has v2 data, which hosted members do not serve
+        #[arg(long)]
+        discard_v2_data: bool,
         #[command(flatten)]
         wait: Wait,
     },
@@ -143,7 +146,7 @@ pub fn run(client: &Client, command: &Migrate, format: Format) -> Result<()> {
     match command {
         Migrate::Start(arguments) => start(client, arguments),
         Migrate::Status { id } => status(client, id, format),
-        Migrate::Finish { id, force, refuse_if_clients, wait } => {
+        Migrate::Finish { id, force, discard_v2_data, refuse_if_clients, wait } => {
             // Before the prompt, and also in a dry run. A policy may refuse the lookup.
             if !refuse_if_clients && let Ok(reply) = describe(client, id, true) {
                 for warning in reply.warnings.iter().flatten() {
@@ -154,6 +157,7 @@ pub fn run(client: &Client, command: &Migrate, format: Format) -> Result<()> {
                 instance_id: id.clone(),
                 force: Some(*force),
                 refuse_if_clients: refuse_if_clients.then_some(true),
+                discard_v2_data: discard_v2_data.then_some(true),
             };
             explained(client, id, change_or_join(client, id, "finish_migration", &request, wait))
         }

@@ -171,7 +171,7 @@ pub fn backup_overview(client: &Client, id: &str) -> Result<Reply<DescribeEtcdBa
 }
 
 /// The one backup of that name.
-fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
+pub fn one(client: &Client, id: &str, name: &str) -> Result<Reply<EtcdBackup>> {
     let request =
         DescribeEtcdBackupsRequest { instance_id: id.into(), filters: filter("name", &[name]), ..Default::default() };
     match client.call(&request)?.items(|f| f.backups).into_iter().next() {

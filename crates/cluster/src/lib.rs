@@ -15,6 +15,7 @@ pub mod edit;
 mod error;
 pub mod external;
 pub mod external_metrics;
+mod fingerprint;
 pub mod grant;
 mod in_flight;
 mod large;
@@ -31,6 +32,7 @@ mod traits;
 mod types;
 mod url;
 pub mod users;
+mod v2;
 
 pub use age::must_age;
 pub use client::ClusterClient;

@@ -7,6 +7,7 @@ mod revisions;
 mod source;
 mod split;
 mod users;
+mod v2;
 
 use std::{collections::BTreeMap, iter, sync::Arc};
 
@@ -66,6 +67,7 @@ pub(crate) struct Memory {
     /// `None` for an observer that does not compare the members.
     revisions: Option<Revisions>,
     users: Users,
+    v2: v2::V2Check,
 }
 
 struct SeenAuth {
@@ -210,6 +212,7 @@ pub(crate) async fn observe(
         Box::pin(last.observe(world, instance, status, &parties, &mut observed)).await;
         let users = Box::pin(memory.users.observe(world, instance, status, &observed, certificates.as_deref())).await;
         observed.users = users;
+        observed.source.v2_data = memory.v2.observe(world, instance, status, &observed.members).await;
     }
     Ok(observed)
 }

@@ -186,6 +186,7 @@ fn next_status(findings: &Findings<'_>, changing: Option<TaskKind>) -> Status {
     if next.quorum.recovery().is_none() {
         next.quorum = recovery::assess(&next, observed, now).into();
     }
+    next.report_v2_data(observed.source.v2_data, now);
     migration::note(&mut next, &findings.inputs, &decision.step);
     if findings.inputs.pause().is_some() {
         next.restart_timeouts();

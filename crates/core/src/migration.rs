@@ -143,6 +143,8 @@ pub struct ObservedSource {
     pub survey: Option<Survey>,
     /// The source's history, including this observation.
     pub history: Option<History>,
+    /// The v2 data in a hosted member's files, also after the finish. `None` if that is unknown.
+    pub v2_data: Option<crate::v2::V2Data>,
     /// The next value of [`MigrationStatus::forgotten`], or `None` if it is unknown.
     pub forgotten: Option<Vec<u32>>,
 }

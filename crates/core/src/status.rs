@@ -73,6 +73,9 @@ pub struct Status {
     /// The revisions of an attached cluster, also during its migration.
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub history: History,
+    /// The result of the last check for v2 data. Only attached and migrated clusters are checked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub v2_data: Option<crate::v2::V2Data>,
     /// The latest migration from an attached cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,

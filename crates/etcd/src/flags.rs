@@ -121,6 +121,9 @@ fn for_version(flags: &mut Flags, spec: &MemberSpec) {
         // The default of 3.5: a member that was cut off does not depose a healthy leader on its return.
         flags.set("pre-vote", true);
     }
+    if run.tuning.discards_v2_data == Some(true) && version.minor == 6 && *version >= cetcd_core::v2::FIRST_TO_DISCARD {
+        flags.set("v2-deprecation", "write-only-skip-check");
+    }
     let checkpoints_leases = run.tuning.checkpoints_leases(version) && !is_migrating;
     if version.at_least(3, 6) {
         let mut gates = Vec::from_iter((!is_migrating).then_some("CompactHashCheck=true"));

@@ -13,6 +13,7 @@ pub mod offline;
 mod pages;
 mod path;
 pub mod peer_log;
+pub mod raft_files;
 pub mod raft_index;
 pub mod replay;
 mod snapshot;

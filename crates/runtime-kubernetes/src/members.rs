@@ -12,6 +12,7 @@ use cetcd_core::{
     presence::Doubt,
     quarantine::QuarantineFolder,
     release::Site,
+    v2::V2Data,
 };
 use cetcd_runtime::{Error, MemberView, Members, MembersView, NewData, Placement, PlainSnapshot, Stop};
 use futures::future::join_all;
@@ -136,6 +137,10 @@ impl Members for Runtime {
     async fn remove(&self, id: &InstanceId, ordinal: u32) -> Result<(), Error> {
         self.member(ordinal)?.remove(id, ordinal).await?;
         self.mark(ordinal, &[(DATA, NO_DATA)]).await
+    }
+
+    async fn v2_data(&self, instance: &InstanceId, ordinal: u32) -> Result<V2Data, Error> {
+        self.member(ordinal)?.v2_data(instance, ordinal).await
     }
 
     async fn examine(&self, id: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {

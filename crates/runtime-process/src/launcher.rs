@@ -10,6 +10,7 @@ use cetcd_core::{
     EtcdVersion, InstanceId,
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
+    v2::V2Data,
 };
 
 use cetcd_runtime::{CommandLine, NewData, PlainSnapshot};
@@ -44,6 +45,11 @@ pub trait Launcher: Send + Sync + 'static {
     /// name is never taken for a member.
     fn program(&self) -> &'static str {
         ""
+    }
+
+    /// Looks for data of etcd's v2 API in a data directory. Blocks.
+    fn v2_data(&self, _data: &Path) -> io::Result<V2Data> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Reads the data directory of a member that does not run, or to which nothing is written. Blocks.

@@ -13,6 +13,7 @@ use cetcd_core::{
     backup::{Replay, Replayed, RestoreFindings, RestoreTest},
     member::{MemberPaths, MemberSpec},
     observed::MemberData,
+    v2::V2Data,
 };
 use cetcd_etcd::{Binaries, flags, offline, versions::Installer};
 use cetcd_runtime::{Error, PlainSnapshot, Software};
@@ -102,6 +103,10 @@ impl Launcher for HostSoftware {
 
     fn program(&self) -> &'static str {
         "etcd"
+    }
+
+    fn v2_data(&self, data: &Path) -> io::Result<V2Data> {
+        cetcd_etcd::raft_files::v2_data(data)
     }
 
     fn examine(&self, data: &Path) -> io::Result<MemberData> {

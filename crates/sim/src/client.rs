@@ -252,7 +252,11 @@ impl Client {
                     self.0.sim.state().audit.instances.get(id).map(|instance| instance.spec.cluster.version.clone());
                 let [.., newest] = VERSIONS;
                 let next = VERSIONS.into_iter().find(|version| Some(version) > from.as_ref()).unwrap_or(newest);
-                let request = api::UpgradeEtcdInstanceRequest { instance_id, etcd_version: next.to_string() };
+                let request = api::UpgradeEtcdInstanceRequest {
+                    instance_id,
+                    etcd_version: next.to_string(),
+                    ..Default::default()
+                };
                 self.send::<api::UpgradeEtcdInstance>(request).await
             }
             Change::Configure(memory_gib, size) => {

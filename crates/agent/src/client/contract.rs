@@ -18,6 +18,7 @@ use cetcd_core::{
     member::{LogPage, LogRange, MemberCertificates, MemberSpec},
     observed::MemberData,
     release::Site,
+    v2::V2Data,
 };
 use cetcd_runtime::{
     EndpointSpec, EndpointView, Endpoints, Error, Members, MembersView, NewData, Placement, PlainSnapshot, Software,
@@ -61,6 +62,10 @@ impl Members for Remote {
 
     async fn remove(&self, instance: &InstanceId, ordinal: u32) -> Result<(), Error> {
         self.call(Call::Remove { instance: instance.clone(), ordinal }).await
+    }
+
+    async fn v2_data(&self, instance: &InstanceId, ordinal: u32) -> Result<V2Data, Error> {
+        self.call(Call::V2Data { instance: instance.clone(), ordinal }).await
     }
 
     async fn examine(&self, instance: &InstanceId, ordinal: u32) -> Result<MemberData, Error> {

@@ -133,6 +133,9 @@ action! {
             /// Version to upgrade to, at most 32 characters. Must be listed by DescribeEtcdAvailableVersions.
             "EtcdVersion" etcd_version: String => aliases(&["EtcVersion", "EtdVersion"]), length(1, 32),
                 example("v3.5.2");
+            /// Whether an upgrade to 3.6 may delete the v2 data that a migration brought. Default: false. This parameter
+            /// is a cetcd extension.
+            "DiscardV2Data" discard_v2_data: Option<bool> => example("false");
         }
         response: UpgradeEtcdInstanceResponse {}
         example_request: r#"{"InstanceId":"etcd-abcd1234","EtcdVersion":"v3.5.2"}"#,

@@ -94,6 +94,8 @@ action! {
             /// Whether to finish although the migration is not ready, such as when a member of the source is lost.
             /// Default: false.
             "Force" force: Option<bool> => example("false");
+            /// Whether to finish although the source has v2 data, which hosted members do not serve. Default: false.
+            "DiscardV2Data" discard_v2_data: Option<bool> => example("false");
             /// Whether to refuse if the source has open watch or lease streams, or if they cannot be counted. Default: false.
             "RefuseIfClients" refuse_if_clients: Option<bool> => example("false");
         }

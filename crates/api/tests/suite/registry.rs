@@ -68,6 +68,7 @@ const EXTENSION_PARAMETERS: [(&str, &str); 5] = [
     ("CreateEtcdInstance", "ClientCa"),
     ("CreateEtcdInstance", "PodSettings"),
     ("CreateEtcdInstance", "StorageClass"),
+    ("UpgradeEtcdInstance", "DiscardV2Data"),
     ("DescribeEtcdCredentials", "Temporary"),
 ];
 

@@ -7,7 +7,7 @@ use cetcd_core::{
     Instance,
     backup::{Outline, RestoreTestReport, Snapshot, SnapshotState},
     instance::Restore,
-    plan::restore::{left_behind, next_try, serving_restored},
+    plan::restore::{is_first_import, left_behind, next_try, serving_restored},
     reason::{Fact, Reason},
     status::{Halt, Preparation, Replaced, RestoreState, Restored, Restoring, Status},
     task::TaskKind,
@@ -217,8 +217,33 @@ pub(super) async fn refuse(world: &World, subject: &Subject<'_>, restore: &Resto
     settled(world.store.txn(txn).await?.succeeded, "the status")
 }
 
-/// Fails a restore that cannot take its safety backup. The instance keeps its data.
+/// Fails an import whose file etcd cannot use, and deletes the instance with its snapshot.
+///
+/// After a recovery of the store, such a record may belong to an instance that has served since. An instance that shows any
+/// sign of that is only halted.
+pub(super) async fn discard_import(world: &World, subject: &Subject<'_>, error: String) -> Result<()> {
+    let (restore, mut instance) = (wanted(subject)?, subject.instance.value.clone());
+    let (begun, members) = (begun(subject)?, &subject.observed.members);
+    let is_untouched = instance.generation == 1
+        && !instance.spec.meta.deletion_protection
+        && world.clock.now().duration_since(instance.created_at) < jiff::SignedDuration::from_hours(1)
+        && members.iter().all(|member| member.data.is_absent() || begun.has_made(member.restored.as_deref()));
+    if !is_untouched || records::snapshots(world.store.as_ref(), &instance.id).await?.len() > 1 {
+        return refuse(world, subject, restore, &BackupError { reason: error, cause: Cause::Refused }).await;
+    }
+    tracing::error!(instance = %instance.id, error, "an imported file cannot be restored; deleting its instance");
+    (instance.spec.requests.deleting, instance.spec.meta.delete_backups) = (true, true);
+    instance.generation += 1;
+    let txn = ending(world, subject, restore, None, &Fact::ImportDiscarded { error }.into()).await?;
+    let txn = release(world, restore, txn.then(records::put_instance(&instance)), |_| {}).await?;
+    settled(world.store.txn(txn).await?.succeeded, "the instance")
+}
+
+/// Fails a restore that cannot take its safety backup, and keeps the instance's data. Also fails an import that crashes etcd.
 pub(super) async fn fail(world: &World, subject: &Subject<'_>, reason: &Reason) -> Result<()> {
+    if is_first_import(&subject.instance.value, &subject.status.value) {
+        return discard_import(world, subject, reason.to_string()).await;
+    }
     let restore = wanted(subject)?;
     let txn = ending(world, subject, restore, None, reason).await?;
     let txn = release(world, restore, txn, |_| {}).await?;

@@ -6,6 +6,7 @@ use cetcd_core::{
     backup::Origin,
     clock::is_over,
     observed::{ObservedMember, Process},
+    plan::restore::is_first_import,
     recovery::QuorumState,
     status::{Founder, Preparation, RestoreState, Restoring},
 };
@@ -18,7 +19,9 @@ use super::{
     Subject,
     maintenance::snapshot_for_change,
     required,
-    restore::{beginning, begun, highest_raft_index, highest_seen, refuse, release_replaced, snapshot, wanted},
+    restore::{
+        beginning, begun, discard_import, highest_raft_index, highest_seen, refuse, release_replaced, snapshot, wanted,
+    },
     settled, write_status,
 };
 use crate::{
@@ -111,14 +114,22 @@ pub(super) async fn note_failure(world: &World, subject: &Subject<'_>, error: &E
     let now = world.clock.now();
     let failures = begun.preparation.failures.saturating_add(1);
     let since = begun.preparation.failing_since.unwrap_or(now);
+    let is_import = is_first_import(&subject.instance.value, &subject.status.value)
+        && matches!(error, Error::Runtime(cetcd_runtime::Error::NoSpace { .. } | cetcd_runtime::Error::Data { .. }));
     let gives_up = match error {
         Error::Backup(error) if error.cause != Cause::Passing => return refuse(world, subject, restore, error).await,
         // A new instance has no data to continue with, so it keeps trying.
-        _ if subject.status.value.cluster_id.is_none() => return Ok(()),
+        _ if subject.status.value.cluster_id.is_none() && !is_import => return Ok(()),
         Error::Runtime(cetcd_runtime::Error::NoSpace { .. }) => true,
         Error::Runtime(cetcd_runtime::Error::Data { .. }) => failures >= ATTEMPTS && is_over(since, TOOL_PATIENCE, now),
         _ => failures >= ATTEMPTS && is_over(since, PATIENCE, now),
     };
+    if gives_up
+        && is_import
+        && let Error::Runtime(cetcd_runtime::Error::Data { reason, .. }) = error
+    {
+        return discard_import(world, subject, reason.clone()).await;
+    }
     if gives_up {
         return refuse(world, subject, restore, &BackupError { reason: error.to_string(), cause: Cause::Refused })
             .await;

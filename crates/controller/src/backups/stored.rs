@@ -288,6 +288,7 @@ impl Backups for StoredBackups {
                 held_for: BTreeMap::new(),
                 raised_to: 0,
                 final_for: None,
+                fingerprint: None,
                 location: None,
                 trouble: None,
                 test_error: String::new(),

@@ -57,6 +57,10 @@ pub(crate) async fn take_now(
     {
         source = external::backups::newest_hosted(&world.clusters(), cluster, open.source.cluster_id).await;
     }
+    snapshot.fingerprint = external::backups::fingerprint(world, cluster, source.as_ref()).await;
+    if source.is_none() {
+        source = external::backups::survivor(world, cluster).await;
+    }
     let taken = match source {
         Some(source) => match log_in(world, &snapshot, &source.target).await? {
             Ok(login) => world.backups.take(&snapshot, &Source { login, ..source }).await,
@@ -158,6 +162,7 @@ async fn settle(world: &World, tried: &Snapshot, outcome: Result<&Taken, &Backup
                 snapshot.started_at = earlier_start.or(snapshot.started_at);
                 snapshot.succeed(contents.clone(), now);
                 snapshot.location = Some(location.clone());
+                snapshot.fingerprint = tried.fingerprint.clone().filter(|_| earlier_start.is_none());
             }
             // A user is waiting for this one. Scheduled snapshots are retried, in case the storage is fixed meanwhile.
             Err(error) if error.cause == Cause::Denied && snapshot.origin == Origin::Manual => {

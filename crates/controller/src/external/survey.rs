@@ -33,6 +33,7 @@ pub(crate) struct Surveyor {
     revision: u64,
     expired_at: Option<Timestamp>,
     are_details_current: bool,
+    newest_snapshot: Option<Timestamp>,
     details: Details,
     /// Advertised URLs that were tried since `expired_at`.
     tried: BTreeSet<String>,
@@ -48,6 +49,12 @@ impl Surveyor {
             (self.expired_at, self.are_details_current) = (Some(now), false);
             self.tried.clear();
         }
+    }
+
+    /// Makes the next survey read the details again if there is a new snapshot, because it lacks any v2 data.
+    pub fn note_snapshot(&mut self, newest: Option<Timestamp>) {
+        self.are_details_current &= newest == self.newest_snapshot;
+        self.newest_snapshot = newest;
     }
 
     pub async fn survey(
@@ -118,7 +125,9 @@ impl Surveyor {
             join_all(targets.iter().map(|target| reader.server_certificate(target))),
             password,
         );
+        let v2 = join_all(targets.iter().map(|target| reader.v2_data(target))).await;
         let details = &mut self.details;
+        details.v2_data = v2.into_iter().flatten().next();
         details.quota_bytes = metrics.iter().flatten().filter_map(|text| quota(text)).min().or(details.quota_bytes);
         details.certificates.retain(|(url, _)| survey.at(url).is_some());
         for (target, validity) in targets.iter().zip(certificates) {

@@ -54,6 +54,9 @@ pub struct Snapshot {
     pub trouble: Option<Trouble>,
     /// What it holds, once it is there.
     pub contents: Option<Contents>,
+    /// For an attached cluster, its history just before the snapshot.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub fingerprint: Option<Box<crate::external::fingerprint::Fingerprint>>,
     /// How it was last verified.
     #[serde(rename = "drill")]
     pub restore_test: Option<RestoreTestReport>,
@@ -222,6 +225,7 @@ impl Snapshot {
             test_error: String::new(),
             record_only: false,
             contents: None,
+            fingerprint: None,
             restore_test: None,
             test_wanted: false,
             refusal: None,

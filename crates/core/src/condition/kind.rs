@@ -322,6 +322,13 @@ conditions! {
         advice: "Run `cetcd upgrade ID` to move to the newest version that the instance can upgrade to. Before an upgrade from 3.5 to 3.6, etcd recommends 3.5.32 or later. To apply patch releases automatically, run `cetcd settings ID --auto-upgrade patch`."
             / "执行 `cetcd upgrade ID` 可升级到可用的最新版本；`cetcd settings ID --auto-upgrade patch` 可让实例自动升级补丁版本。从 3.5 升级到 3.6 之前，etcd 建议先升级到 3.5.32 或更高版本。",
     }
+    /// The cluster has no data in etcd's v2 store.
+    V2DataAbsent {
+        Warning, alert: "EtcdV2DataPresent", next: "cetcd status ID",
+        trouble: "the cluster has v2 data, which is not backed up" / "集群中有未被备份的 v2 数据",
+        advice: "Hosted members do not serve the v2 API. Before a migration's finish, move the clients to the v3 API and delete the v2 keys through the source. After it, the upgrade to etcd 3.6 deletes them: run `cetcd upgrade ID --discard-v2-data`."
+            / "托管成员不提供 v2 API。迁移完成之前，请将客户端切换到 v3 API，并通过源集群删除 v2 键。迁移完成之后，升级到 etcd 3.6 会删除它们：请执行 `cetcd upgrade ID --discard-v2-data`。",
+    }
     /// A prepaid instance is paid for longer than a week, or renews itself.
     LeaseRuns {
         Warning, alert: "EtcdLeaseEnds", next: "cetcd renew ID --months 1",

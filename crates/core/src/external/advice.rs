@@ -56,6 +56,10 @@ impl ConditionKind {
                 "Health checks and backups stop when the certificate expires. Renew it, then run `cetcd attach ID --update` with the new files.",
                 "证书过期后，健康检查和备份将会停止。请续期证书，然后使用新文件执行 `cetcd attach ID --update`。",
             ],
+            Self::V2DataAbsent => [
+                "Backups of the v3 keys continue. List the v2 keys with `ETCDCTL_API=2 etcdctl ls --recursive`. Move their clients to the v3 API, then delete the keys and their directories. Until then, back them up with `ETCDCTL_API=2 etcdctl backup` on a member's host.",
+                "v3 键仍会继续备份。可用 `ETCDCTL_API=2 etcdctl ls --recursive` 列出 v2 键。请将相关客户端切换到 v3 API，再删除这些键及其目录。在此之前，请在成员主机上用 `ETCDCTL_API=2 etcdctl backup` 备份它们。",
+            ],
             Self::VersionSupported => [
                 "cetcd does not upgrade an external cluster. Upgrade it with the tool that runs it.",
                 "cetcd 不会升级外部集群。请使用部署该集群的工具进行升级。",

@@ -585,6 +585,13 @@ facts! {
     RevisionFell { from: i64, to: i64 }
         "the cluster's revision fell from {from} to {to}, so it was wiped or restored from older data"
         / "集群的版本号从 {from} 降到了 {to}，说明它被清空或从较旧的数据恢复过",
+    HistoryReplaced { revision: i64 }
+        "the cluster no longer has the history that it had at revision {revision}, so it was wiped or restored"
+        / "集群已不再具有版本号 {revision} 时的历史，说明它被清空或恢复过",
+    HasV2Data "etcd's snapshots do not contain the keys of the v2 API" / "etcd 的快照不包含 v2 API 的键",
+    ImportDiscarded { error: String }
+        "etcd cannot use the imported file: {error}. The new instance and its snapshot are deleted. Import another copy, preferably from `etcdctl snapshot save`"
+        / "etcd 无法使用导入的文件：{error}。新实例及其快照会被删除。请导入其他副本，最好由 `etcdctl snapshot save` 生成",
     SnapshotBeforeFall { name: String } "the last snapshot from before the loss is {name}" / "丢失之前的最后一个快照是 {name}",
 
     // Migration.

@@ -11,7 +11,8 @@ use cetcd_api::{
 };
 use cetcd_core::{
     Instance, InstanceId,
-    external::{Attachment, VPC_ID},
+    backup::{Origin, Snapshot},
+    external::{Attachment, FIRST_SNAPSHOT, VPC_ID},
     instance::{DEFAULT_SIZE, Hosting, Spec},
     operation::OperationKind,
 };
@@ -27,6 +28,14 @@ use crate::{
 
 fn attachment_of<'a>(instance: &'a Instance, action: &str) -> Result<&'a Attachment, Error> {
     instance.spec.attachment().ok_or_else(|| only_for_external(&instance.id, action))
+}
+
+impl Service {
+    /// Records a snapshot for the backup controller to take. Retention never deletes it.
+    pub(crate) fn request_snapshot(&self, context: &Context, instance: &Instance, name: String) -> Op {
+        let object = Snapshot::draw_object(self.entropy.as_ref());
+        records::put_snapshot(&Snapshot::wanted(instance, name, Origin::Manual, context.now, object))
+    }
 }
 
 impl Handler<AttachEtcdCluster> for Service {
@@ -61,6 +70,7 @@ impl Handler<AttachEtcdCluster> for Service {
                 .when(Compare::absent(records::instance_key(&instance.id)))
                 .then(records::put_instance(&instance))
                 .then(external::put(&self.sealer, &instance.id, &secrets))
+                .then(self.request_snapshot(context, &instance, FIRST_SNAPSHOT.to_owned()))
                 .then(Op::put(&quota_key, instance.id.as_str().to_owned()));
             Ok::<_, Error>(self.commit(txn).await?.then_some(instance.id))
         });

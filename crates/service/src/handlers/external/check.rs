@@ -280,6 +280,13 @@ fn not_serving(targets: &[Target], probes: &[Result<Serving, ClusterError>]) -> 
     {
         return refused(error);
     }
+    let explained = targets
+        .iter()
+        .zip(probes)
+        .find_map(|(target, probed)| super::handshake::explain(&target.url, &probed.as_ref().err()?.evidence()));
+    if let Some(error) = explained {
+        return error;
+    }
     let cause = |(target, probed): (&Target, &Result<Serving, ClusterError>)| {
         let cause = probed.as_ref().map_or_else(ClusterError::evidence, |_| "the member is a learner".to_owned());
         format!("{}: {cause}", target.url)

@@ -27,6 +27,9 @@ impl Handler<FinishEtcdMigration> for Service {
         context: &Context,
         request: FinishEtcdMigrationRequest,
     ) -> Result<FinishEtcdMigrationResponse, Error> {
+        if request.discard_v2_data != Some(true) {
+            self.require_no_v2_data(context, &request.instance_id).await?;
+        }
         let is_forced = request.force == Some(true);
         let known = self.visible(context, &request.instance_id)?;
         let clients = self.source_clients(&known).await;

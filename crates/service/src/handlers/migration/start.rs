@@ -73,6 +73,7 @@ impl Handler<StartEtcdMigration> for Service {
         if !in_pods && !source.is_on_loopback() && peer_address.is_none_or(|address| address.is_loopback()) {
             return Err(needs_peer_address());
         }
+        let about_v2 = self.v2_warning(context, &known).await;
         let trial = peers.trial(id, &version, peer_address, context.now)?;
         self.greet_peers(&known, &source, &peers.credentials.ca, trial).await?;
         if is_plain {
@@ -81,7 +82,7 @@ impl Handler<StartEtcdMigration> for Service {
 
         let mut warnings = source.warnings(&wanted.spec, &options, peers.until);
         warnings.extend(tokens::warning(&source.tokens, jwt_key.is_some()));
-        let warnings = warnings.into_iter().map(|texts| context.language.of(texts)).collect();
+        let warnings = warnings.into_iter().map(|texts| context.language.of(texts)).chain(about_v2).collect();
         let response = StartEtcdMigrationResponse { etcd_version: version.to_string(), warnings };
         if request.check_only == Some(true) {
             return Ok(response);
@@ -110,7 +111,10 @@ impl Handler<StartEtcdMigration> for Service {
             instance.spec.requests.migration = Some(Box::new(open));
             let (_, txn) = self.admit(context, *gate, &instance.spec)?;
             let task = Task::accepted(self.entropy.uuid(), TaskKind::StartMigration, &instance, context.now);
+            let snapshot = format!("migration-{generation}-{}", context.now.strftime("%Y%m%dT%H%M%SZ"));
             let mut txn = txn
+                .when(Compare::absent(records::snapshot_key(id, &snapshot)))
+                .then(self.request_snapshot(context, &instance, snapshot))
                 .when(Compare::absent(records::task_key(&task)))
                 .then(records::put_instance(&instance))
                 .then(records::put_task(&task))
