@@ -1,6 +1,7 @@
 //! Migrations: every order of the planner's steps, the owner's requests and up to two faults.
 
 mod model;
+mod sources;
 
 use std::collections::HashSet;
 

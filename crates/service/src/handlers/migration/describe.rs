@@ -249,6 +249,13 @@ fn rescue(state: State, instance: &Instance, status: &Status, progress: &Migrati
             let path = format!("runtime/members/{id}/{ordinal}/data");
             [format!("{path} in the server's data directory"), format!("服务器数据目录下的 {path}")]
         };
+        if let Some(name) = &progress.findings.rescue {
+            steps.push([
+                format!("To copy the hosted data to a new instance, run `cetcd snapshot restore {id} {name} --new rescued`. If that snapshot has failed, use `cetcd import` with {place}."),
+                format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot restore {id} {name} --new rescued`。若该快照失败，请用 `cetcd import` 导入：{place_zh}。"),
+            ]);
+            return steps;
+        }
         steps.push([
             format!("To copy the hosted data to a new instance, run `cetcd snapshot create {id} rescued`, then `cetcd snapshot restore {id} rescued --new rescued`. If no member can provide a snapshot, use `cetcd import` with {place}."),
             format!("如需将托管成员的数据复制到新实例，请执行 `cetcd snapshot create {id} rescued`，再执行 `cetcd snapshot restore {id} rescued --new rescued`。若没有成员能提供快照，请用 `cetcd import` 导入：{place_zh}。"),
