@@ -455,9 +455,12 @@ async fn observe_survivors(
                 index: found.index,
                 revision: found.revision,
                 peers: found.peers,
+                log_end: found.log_end,
             });
         };
         let known = world.reader.known_members(&target).await.unwrap_or_default();
+        let needs_log = status.objects.readdressed;
+        let on_disk = if needs_log { world.members.examine(&instance.id, member.ordinal).await.ok() } else { None };
         Some(SurvivorState {
             ordinal: member.ordinal,
             cluster_id: said.cluster_id,
@@ -468,6 +471,7 @@ async fn observe_survivors(
             index: said.raft_index,
             revision: said.revision,
             peers: known.into_iter().map(peer).collect(),
+            log_end: on_disk.and_then(|found| found.log_end),
         })
     });
     join_all(survivor_states).await.into_iter().flatten().collect()

@@ -49,14 +49,21 @@ pub enum Start {
     Existing,
     /// Continues with its own data as the only member, whatever members there were: with `--force-new-cluster`.
     Forced,
+    /// Like `Forced`, after marking its whole log as committed. Only for a runtime that reports the end of the log.
+    ForcedWithWholeLog,
 }
 
 impl Start {
+    /// Whether etcd gets `--force-new-cluster`.
+    pub fn is_forced(self) -> bool {
+        matches!(self, Self::Forced | Self::ForcedWithWholeLog)
+    }
+
     /// The word of etcd's flag.
     pub fn as_str(self) -> &'static str {
         match self {
             Self::New => "new",
-            Self::Join | Self::Existing | Self::Forced => "existing",
+            Self::Join | Self::Existing | Self::Forced | Self::ForcedWithWholeLog => "existing",
         }
     }
 }
@@ -172,7 +179,7 @@ impl MemberSpec {
 
     /// What it is started with, in the one line that a runtime keeps beside its process.
     pub fn line(&self) -> String {
-        if self.start == Start::Forced { self.run.forced_line() } else { self.run.line() }
+        if self.start.is_forced() { self.run.forced_line() } else { self.run.line() }
     }
 }
 

@@ -18,6 +18,7 @@ use crate::{
     objects::ObservedObjects,
     presence::{Doubt, Presence},
     quarantine::QuarantineFolder,
+    recovery::LogEnd,
 };
 
 /// One observation of an instance.
@@ -169,6 +170,8 @@ pub struct SurvivorState {
     pub revision: i64,
     /// The members as it knows them; empty where it did not tell.
     pub peers: Vec<Peer>,
+    /// The last entry in its WAL, if that was read.
+    pub log_end: Option<LogEnd>,
 }
 
 /// What a member's data says of it, read without its process. The running process may know more.
@@ -184,6 +187,9 @@ pub struct MemberData {
     pub revision: i64,
     /// The members as it knows them, by rising ID.
     pub peers: Vec<Peer>,
+    /// The last entry in its WAL. Absent if the runtime cannot commit the log up to there.
+    #[serde(default)]
+    pub log_end: Option<LogEnd>,
 }
 
 impl MemberData {

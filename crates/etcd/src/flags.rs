@@ -7,7 +7,7 @@ use std::net::SocketAddr;
 
 use cetcd_core::{
     EtcdVersion,
-    member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec, Start},
+    member::{METRICS_PORT, METRICS_SOCKET, MemberPaths, MemberSpec},
 };
 
 /// Counts the releases that start members otherwise than the one before, with the same desired state. One that changes a flag
@@ -54,7 +54,7 @@ fn listening_at([clients, peers]: [SocketAddr; 2], metrics: &str, spec: &MemberS
     flags.set("initial-cluster", &spec.initial_cluster);
     flags.set("initial-cluster-token", &spec.token);
     flags.set("initial-cluster-state", spec.start.as_str());
-    if spec.start == Start::Forced {
+    if spec.start.is_forced() {
         flags.set("force-new-cluster", true);
     }
 
@@ -177,6 +177,8 @@ mod tests {
         member::{MemberCertificates, NOTHING_REVOKED},
         tuning::Tuning,
     };
+
+    use cetcd_core::member::Start;
 
     use super::*;
 

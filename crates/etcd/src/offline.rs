@@ -34,7 +34,7 @@ pub fn read(data: &Path) -> io::Result<MemberData> {
     let entries = pages::bucket(&database, length, "members")?;
     let mut peers: Vec<Peer> = entries.iter().map(|(_, text)| peer(text)).collect::<io::Result<_>>()?;
     peers.sort_by_key(|peer| peer.id);
-    Ok(MemberData { cluster_id, member_id, index, revision, peers })
+    Ok(MemberData { cluster_id, member_id, index, revision, peers, log_end: crate::log_tail::end(data).ok() })
 }
 
 /// A member as etcd keeps it.

@@ -57,6 +57,11 @@ pub trait Launcher: Send + Sync + 'static {
         Err(io::ErrorKind::Unsupported.into())
     }
 
+    /// Marks the whole log of a stopped member as committed. Blocks.
+    fn commit_log(&self, _data: &Path) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
     /// Checks the data directory of a member that is not running, and describes the first damage found. Fails as soon as
     /// `cancelled` returns true. Blocks.
     fn find_damage(&self, _data: &Path, _cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {

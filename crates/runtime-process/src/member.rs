@@ -66,7 +66,7 @@ pub struct Member {
 /// What a start needs beside the specification.
 pub struct Tools<'a> {
     /// Makes the command line.
-    pub launcher: &'a dyn Launcher,
+    pub launcher: &'a Arc<dyn Launcher>,
     /// Makes the session.
     pub session_wrapper: Option<&'a CommandLine>,
     /// Enforces limits.
@@ -124,7 +124,7 @@ impl Member {
     /// Writes its files and sees to it that its process runs. The caller holds `gone`.
     pub async fn ensure(&self, spec: &MemberSpec, tools: &Tools<'_>) -> Result<(), Error> {
         let paths = paths(self.dir());
-        if matches!(spec.start, Start::Existing | Start::Forced) && self.process.pid().is_none() {
+        if (spec.start == Start::Existing || spec.start.is_forced()) && self.process.pid().is_none() {
             let data = data(&paths.data);
             match blocking(move || Ok(files::presence(&data)))
                 .await
@@ -133,6 +133,11 @@ impl Member {
                 Presence::Present => {}
                 Presence::Absent => return Err(Error::NoData { member: self.name.clone() }),
                 Presence::Unknown(doubt) => return Err(Error::Unreadable { member: self.name.clone(), doubt }),
+            }
+            if spec.start == Start::ForcedWithWholeLog {
+                let (launcher, data) = (Arc::clone(tools.launcher), paths.data.clone());
+                let failed = Error::io(format!("commit the log of {}", self.name));
+                blocking(move || launcher.commit_log(&data)).await.map_err(failed)?;
             }
         }
         let (dir, to_write, certificates) = (self.dir().to_owned(), paths.clone(), spec.certificates.clone());

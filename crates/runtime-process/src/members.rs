@@ -132,7 +132,7 @@ impl Members for ProcessMembers {
 
     async fn ensure(&self, spec: &MemberSpec) -> Result<(), Error> {
         let tools = Tools {
-            launcher: self.launcher.as_ref(),
+            launcher: &self.launcher,
             session_wrapper: self.options.session_wrapper.as_ref(),
             cgroups: self.options.enforces_limits.then_some(&self.cgroups),
             default_resources: self.options.default_resources,

@@ -113,6 +113,10 @@ impl Launcher for HostSoftware {
         offline::read(data)
     }
 
+    fn commit_log(&self, data: &Path) -> io::Result<()> {
+        cetcd_etcd::log_tail::commit(data)
+    }
+
     fn find_damage(&self, data: &Path, cancelled: &dyn Fn() -> bool) -> io::Result<Option<String>> {
         cetcd_etcd::damage::find(data, cancelled)
     }

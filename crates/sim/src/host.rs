@@ -454,7 +454,9 @@ impl Host {
                     member.differs |= lacking.contains(&listed.id);
                 }
                 // No member to ask, or none knows it, or it is known to have had more: it ends.
-                (Start::Join | Start::Existing | Start::Forced, _, _) => member.end(now, set_by),
+                (Start::Join | Start::Existing | Start::Forced | Start::ForcedWithWholeLog, _, _) => {
+                    member.end(now, set_by)
+                }
             }
         }
         if let Some(cluster) = cluster {

@@ -45,6 +45,11 @@ impl<R: Read> Reader<R> {
         self.offset
     }
 
+    /// Returns a writer of the records that follow the last one read. They belong at [`Self::offset`].
+    pub fn appender<W>(&self, sink: W) -> Writer<W> {
+        Writer { sink, checksum: self.checksum.unwrap_or(0) }
+    }
+
     /// Whether the last read stopped at a partly written record. That is normal only in the newest file.
     pub fn is_torn(&self) -> bool {
         self.is_torn

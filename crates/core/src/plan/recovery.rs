@@ -95,6 +95,9 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
     if !(asked || inputs.policies.automatic_recovery || loss.costs_nothing() || objects::is_scattered(inputs, &loss)) {
         return None;
     }
+    if !asked && objects::risks_log_tail(inputs, &loss) {
+        return None;
+    }
     if !(asked || loss.is_final()) || loss.survivors.iter().any(|survivor| survivor.led) {
         return None;
     }

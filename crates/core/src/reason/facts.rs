@@ -396,6 +396,9 @@ facts! {
     Keeps { ordinal: u32, revision: i64, index: u64 }
         "member {ordinal} has all data up to revision {revision} (log index {index})"
         / "成员 {ordinal} 保留修订版本 {revision}（日志索引 {index}）之前的全部数据",
+    KeepsWholeLog { ordinal: u32, index: u64 }
+        "member {ordinal} has the newest log of a majority (up to index {index}), which includes every acknowledged write"
+        / "成员 {ordinal} 的日志在多数成员中最新（至索引 {index}），包含所有已确认的写入",
     CompleteUntil { at: Timestamp }
         "writes acknowledged before {at} survive a forced recovery, but later writes may be lost"
         / "{at} 之前确认的写入在强制恢复后仍会保留，此后的写入可能丢失",

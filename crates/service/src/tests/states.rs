@@ -118,7 +118,7 @@ pub(super) async fn enter(World { bench, id }: &World, state: State) -> &'static
             (Some(TaskKind::RestoreRemoteSnapshot), "restore")
         }
         State::Recovering => {
-            let from = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false };
+            let from = Survivor { ordinal: 0, index: 1, revision: 1, complete_until: None, led: false, log_end: None };
             status.quorum = QuorumState::Recovering(Recovery { from, began_at: at(0), forced_at: None });
             (None, "forced recovery")
         }

@@ -18,7 +18,8 @@ use crate::{
 
 type World = (Instance, Status, Observed);
 
-const SURVIVOR: Survivor = Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false };
+const SURVIVOR: Survivor =
+    Survivor { ordinal: 0, index: 9, revision: 9, complete_until: None, led: false, log_end: None };
 
 /// The quorum was lost `seconds` ago, during a restore. Each letter is a member: damaged, emptied or running.
 fn outage(members: &str, seconds: i64) -> World {
