@@ -49,7 +49,7 @@ pub enum Start {
     Existing,
     /// Continues with its own data as the only member, whatever members there were: with `--force-new-cluster`.
     Forced,
-    /// Like `Forced`, after marking its whole log as committed. Only for a runtime that reports the end of the log.
+    /// Like `Forced`, but fails unless its whole log can be kept. Only for a runtime that reports the end of the log.
     ForcedWithWholeLog,
 }
 

@@ -134,10 +134,17 @@ impl Member {
                 Presence::Absent => return Err(Error::NoData { member: self.name.clone() }),
                 Presence::Unknown(doubt) => return Err(Error::Unreadable { member: self.name.clone(), doubt }),
             }
-            if spec.start == Start::ForcedWithWholeLog {
+            // After a crash, the database can be ahead of the commit index at which a forced start cuts the log.
+            if spec.start.is_forced() {
                 let (launcher, data) = (Arc::clone(tools.launcher), paths.data.clone());
                 let failed = Error::io(format!("commit the log of {}", self.name));
-                blocking(move || launcher.commit_log(&data)).await.map_err(failed)?;
+                match blocking(move || launcher.commit_log(&data)).await {
+                    Err(error) if spec.start == Start::ForcedWithWholeLog => return Err(failed(error)),
+                    Err(error) => {
+                        warn!(member = self.name, %error, "keeping only the log entries that are known to be committed")
+                    }
+                    Ok(()) => {}
+                }
             }
         }
         let (dir, to_write, certificates) = (self.dir().to_owned(), paths.clone(), spec.certificates.clone());
