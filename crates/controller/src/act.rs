@@ -129,6 +129,7 @@ pub(crate) async fn act(world: &World, subject: &Subject<'_>, action: &Action) -
             Ok(objects()?.apply(Layout { instance, status, members: &subject.observed.members }).await?)
         }
         Action::RequestEmergencyBackup => objects::request_backup(world, subject).await,
+        Action::AssignResources { ordinal } => objects::assign_resources(world, subject, *ordinal).await,
         Action::RecordAddresses { addresses } => objects::record_addresses(world, subject, addresses).await,
         Action::InstallVersion
         | Action::AgeLog

@@ -13,6 +13,8 @@ use crate::{
 const CLIENT_PORT: u16 = 2379;
 /// The private port of ordinal 0. The ports of all ordinals stay below the default range of public ports.
 const FIRST_PORT: u16 = 23700;
+/// Ordinals on Kubernetes only grow, and the endpoint slices of a Service have at most 100 ports.
+const MOST_PORTS: u32 = 90;
 
 /// The recorded state of an instance's member ports.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -75,13 +77,13 @@ impl ObservedPorts {
 
 /// The private address that leads to `ordinal`.
 pub(crate) fn private_address(status: &Status, ordinal: u32) -> Option<SocketAddr> {
-    let endpoint = status.endpoint.filter(|endpoint| endpoint.port() == CLIENT_PORT)?;
+    let endpoint = status.endpoint.filter(|endpoint| endpoint.port() == CLIENT_PORT && ordinal < MOST_PORTS)?;
     Some(SocketAddr::new(endpoint.ip(), FIRST_PORT.checked_add(u16::try_from(ordinal).ok()?)?))
 }
 
 /// The member routes of an endpoint that forwards to `backends`. An endpoint without backends is closed on every port.
 pub fn routes(instance: &Instance, status: &Status, observed: &Observed, backends: &[SocketAddr]) -> Vec<MemberRoute> {
-    if !instance.spec.hosting.is_process() {
+    if !instance.spec.hosting.is_hosted() {
         return Vec::new();
     }
     let keeps_port = |record: &&MemberRecord| {
@@ -99,7 +101,7 @@ pub fn routes(instance: &Instance, status: &Status, observed: &Observed, backend
             .as_ref()
             .and_then(|open| open.options.relay(status.member(ordinal)?.exposed?)),
     };
-    (0..MemberPorts::of(status).count).map(route).collect()
+    (0..MemberPorts::of(status).count.min(MOST_PORTS)).map(route).collect()
 }
 
 /// Whether the endpoint already follows [`routes`].

@@ -264,6 +264,7 @@ impl Migration {
             | Action::AbandonMember { .. }
             | Action::DropMember { .. }
             | Action::ApplyObjects
+            | Action::AssignResources { .. }
             | Action::RequestEmergencyBackup
             | Action::RecordAddresses { .. }
             | Action::ServeEndpoint { .. }

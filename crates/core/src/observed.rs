@@ -110,6 +110,12 @@ pub struct PodDrift {
     pub refused_member: Option<u32>,
     /// A member with outdated pod settings. A trial pod has shown that the new settings work.
     pub replaceable: Option<u32>,
+    /// A member that shares its node with another. A trial pod has shown that an emptier node can take it.
+    pub crowded: Option<u32>,
+    /// A member whose pod cannot start with its recorded resources, and may start with the desired ones.
+    pub misfit: Option<u32>,
+    /// A member whose node has not given its pod the desired resources.
+    pub unresized: Option<u32>,
 }
 
 /// The hash of a member's keys.

@@ -78,7 +78,9 @@ impl Runtime {
         let manifests = self.manifests(&present);
         let public = manifests.public(&self.instance(), route.and_then(|route| route.public).as_ref());
         let public = present.get(Kind::Service, public.name()).and_then(|_| manifests.keep(public));
-        for change in public.into_iter().chain(manifests.routing(&self.heard(&present))) {
+        let address = present.get(Kind::Service, self.id.as_str()).and_then(Object::cluster_ip);
+        let ports = address.and_then(|address| manifests.keep(manifests.endpoint(Some(address))));
+        for change in public.into_iter().chain(manifests.routing(&self.heard(&present))).chain(ports) {
             self.make(&change).await?;
         }
         Ok(())
@@ -116,7 +118,12 @@ impl Endpoints for Runtime {
         if self.on.endpoint == EndpointKind::Proxy {
             self.agent(&name(&self.id, "proxy-0")).or_else(|_| self.agent(&name(&self.id, "proxy-1")))?;
         }
-        self.route(Some(Route { backends: spec.backends.clone(), public: spec.public.clone() })).await?;
+        self.route(Some(Route {
+            backends: spec.backends.clone(),
+            public: spec.public.clone(),
+            members: spec.members.clone(),
+        }))
+        .await?;
         if spec.backends.is_empty() {
             self.until_propagated().await;
         }
@@ -183,6 +190,11 @@ impl Endpoints for Runtime {
             ObservedPublic { route, serving, error }
         });
         let views = || proxies.iter().flatten();
+        let mut routes = views().filter_map(|view| view.member_ports.routes.clone());
+        let member_ports = ObservedPorts {
+            routes: Some(routes.find(|routes| *routes != route.members).unwrap_or(route.members)),
+            blocked: views().filter_map(|view| view.member_ports.blocked).max(),
+        };
         Ok(Some(EndpointView {
             listen: (address.unwrap_or(Ipv4Addr::UNSPECIFIED.into()), CLIENT_PORT).into(),
             serving: trouble.is_none(),
@@ -194,7 +206,7 @@ impl Endpoints for Runtime {
             public,
             revocations: views().filter_map(|view| view.revocations).min(),
             denied: 0,
-            member_ports: ObservedPorts::default(),
+            member_ports,
         }))
     }
 

@@ -36,12 +36,6 @@ fn quarantined_name(claim: &Object) -> Option<String> {
         .then(|| format!("{}-claim-{}", claim.label(QUARANTINED_AT), claim.name()))
 }
 
-/// Why a pod does not have the resources that it was given.
-fn not_resized(pod: &Object) -> Option<String> {
-    let pending = pod.pod_condition("PodResizePending")?;
-    Some(format!("its pod cannot be resized: {}", pending.message.as_deref().unwrap_or_default()))
-}
-
 impl Runtime {
     fn member(&self, ordinal: u32) -> Result<Arc<Remote>, Error> {
         self.agent(&name(&self.id, ordinal))
@@ -67,7 +61,7 @@ impl Runtime {
                 self.memory().unreachable.remove(&ordinal);
                 for (member, pod) in view.members.iter_mut().zip(present.get(Kind::Pod, &name)) {
                     member.outdated |= pod.annotation(AGENT_IMAGE) != self.shared.options.agent_image;
-                    member.unlimited = not_resized(pod);
+                    member.unlimited = pod.resize_trouble();
                     member.node = pod.node().map(str::to_owned);
                 }
                 return view;

@@ -216,7 +216,7 @@ impl Model {
 
     fn changes(&self, layout: Layout<'_>, now: Timestamp) -> Vec<Change> {
         let answering = self.present.all(Kind::Pod).map(|pod| pod.name().to_owned()).collect();
-        self.manifests(&self.seen()).changes(layout, &Heard { answering, proxies: None }, now)
+        self.manifests(&self.seen()).changes(layout, &Heard { answering, ..Heard::default() }, now)
     }
 
     fn create(&mut self, mut object: Object) {

@@ -64,3 +64,13 @@ pub(super) async fn record_addresses(world: &World, subject: &Subject<'_>, addre
     }
     settled(world.store.txn(txn).await?.succeeded, "the addresses")
 }
+
+/// Changes only the member's record. Its pod is then recreated, because it differs.
+pub(super) async fn assign_resources(world: &World, subject: &Subject<'_>, ordinal: u32) -> Result<()> {
+    let (instance, mut status) = (&subject.instance.value, subject.status.value.clone());
+    for record in status.members.iter_mut().filter(|record| record.ordinal == ordinal) {
+        record.run.resources = instance.spec.cluster.resources;
+    }
+    let txn = subject.unless_changed().then(records::put_status(&instance.id, &status));
+    settled(world.store.txn(txn).await?.succeeded, "the desired state")
+}

@@ -213,6 +213,12 @@ facts! {
         "member {ordinal} cannot start until Kubernetes admits its pod and its claim" / "在 Kubernetes 接受成员 {ordinal} 的 Pod 和 PVC 之前，该成员无法启动",
     PodSettingsChanged { ordinal: u32 }
         "the pod settings of member {ordinal} have changed" / "成员 {ordinal} 的 Pod 设置已变更",
+    PodCannotStart { ordinal: u32 }
+        "the pod of member {ordinal} cannot start with its former CPU and memory" / "成员 {ordinal} 的 Pod 无法以原有的 CPU 和内存启动",
+    PodNotResized { ordinal: u32 }
+        "the pod of member {ordinal} has not got its new CPU and memory" / "成员 {ordinal} 的 Pod 尚未获得新的 CPU 和内存",
+    SharesNode { ordinal: u32 }
+        "member {ordinal} shares its node with another member, and another node is free" / "成员 {ordinal} 与其他成员位于同一节点，且已有空闲节点",
     NodeIsDrained { ordinal: u32 }
         "the node of member {ordinal} is cordoned, or its pod is being evicted" / "成员 {ordinal} 所在节点已被封锁，或其 Pod 正被驱逐",
 
