@@ -77,7 +77,8 @@ impl Field {
     /// The fields that every resource has, because they are required or have a default.
     pub const ALWAYS: [Self; 3] = [Self::Version, Self::Size, Self::DiskSize];
 
-    fn differs(self, one: &Spec, other: &Spec) -> bool {
+    /// Whether two desired states differ in this field.
+    pub fn differs(self, one: &Spec, other: &Spec) -> bool {
         let (a, b) = (&one.cluster, &other.cluster);
         let (tuning_a, tuning_b) = (a.tuning.in_full(), b.tuning.in_full());
         match self {

@@ -118,7 +118,7 @@ impl Service {
     }
 
     /// Returns `None` if the status is out of date: a destructive command must not be suggested on old evidence.
-    fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
+    pub fn next_step(&self, instance: &Instance, now: Timestamp) -> Option<NextStep> {
         let status = self.view.status(&instance.id).filter(|_| self.stale_since(instance).is_none())?;
         let (task, snapshots) = (self.changing_task(&instance.id), self.view.snapshots_of(&instance.id));
         let usable = snapshots.iter().filter(|one| one.is_restorable_with(&instance.spec.cluster.version));
