@@ -9,7 +9,10 @@ use cetcd_api::{
     },
     structures::EtcdSharedHost,
 };
-use cetcd_core::{Instance, owner::Owner};
+use cetcd_core::{
+    Instance,
+    owner::{Field, Owner},
+};
 use k8s_openapi::{api::core::v1::Secret, apimachinery::pkg::apis::meta::v1::Time};
 use serde_json::json;
 use tokio::time::Instant;
@@ -291,6 +294,9 @@ impl<'a> Reconciler<'a> {
         };
         let mut changes = Vec::from_iter(ca.end_overlap);
         changes.extend(requests::changes(&self.resource.spec, current));
+        // After a failed upgrade, the instance still asks for the failed version, and a request for the running one is a no-op.
+        let has_version = progress.status.version(&instance.spec).to_string() == self.resource.spec.version;
+        changes.retain(|request| !has_version || request.field != Field::Version.path());
         changes.extend(self.way_out(instance, progress));
         report.is_pending = !changes.is_empty();
         for request in changes.into_iter().filter(|request| is_idle || request.timing != Timing::Idle) {
@@ -305,7 +311,7 @@ impl<'a> Reconciler<'a> {
             }
         }
         let wanted = &instance.spec.cluster.version;
-        if is_idle && report.refusal.is_none() && report.status.version != Some(wanted.to_string()) {
+        if is_idle && report.refusal.is_none() && report.status.version.as_ref() != Some(&self.resource.spec.version) {
             let running = report.status.version.clone().unwrap_or_default();
             report.refusal = Some(Error::UpgradeFailed { wanted: wanted.clone(), running });
         }

@@ -39,6 +39,7 @@ impl Reconciler<'_> {
         };
         let is_same = has_same_source && requests::creates_the_same(resource, &shared.options, &instance.spec.cluster);
         advice::never_started(&status)
+            && instance.generation == 1
             && present.is_some_and(|present| present.route().is_none())
             && (!is_same || status.halted(instance).is_some())
     }
