@@ -38,7 +38,7 @@ use crate::{
 };
 
 /// Observes one external cluster, and carries out its owner's requests.
-pub(crate) struct ExternalReconciler {
+pub struct ExternalReconciler {
     world: ExternalWorld,
     metrics: Metrics,
     id: InstanceId,
@@ -65,6 +65,7 @@ struct Seen {
 }
 
 impl ExternalReconciler {
+    /// A reconciler of the instance `id`.
     pub fn new(world: Arc<World>, metrics: Metrics, id: InstanceId, view: Arc<View>) -> Self {
         Self {
             reading: Reading::new(Arc::clone(&world.store), id.clone()).with_view(Arc::clone(&view)),
@@ -83,7 +84,7 @@ impl ExternalReconciler {
         }
     }
 
-    pub fn id(&self) -> &InstanceId {
+    pub(crate) fn id(&self) -> &InstanceId {
         &self.id
     }
 

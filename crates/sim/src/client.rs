@@ -193,6 +193,13 @@ impl Client {
         }
     }
 
+    /// Gets the files of a release, and confirms them.
+    pub(crate) async fn release(&self, id: &InstanceId) -> Result<(), Error> {
+        let request = |checksum| api::ReleaseEtcdInstanceRequest { instance_id: id.to_string(), checksum };
+        let files = self.call::<api::ReleaseEtcdInstance>(request(None)).await?;
+        self.send::<api::ReleaseEtcdInstance>(request(files.checksum)).await
+    }
+
     /// Asks for a snapshot.
     pub async fn snapshot(&self, id: &InstanceId, name: &str) -> Result<(), Error> {
         let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());

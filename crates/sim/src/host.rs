@@ -74,6 +74,10 @@ pub(crate) struct Host {
     pub divergence: Option<crate::divergence::Model>,
     /// The source of a migration, after it was wiped or restored.
     pub rebuilt: Option<crate::migration::rebuilt::Rebuilt>,
+    /// The last write that an attached cluster kept when it was wiped or rolled back.
+    pub rewound_to: Option<i64>,
+    /// The instances whose members are marked as released.
+    pub released: BTreeSet<InstanceId>,
     pub violations: Vec<String>,
     /// Nothing is due before; 0 where that is not known.
     pub quiet_until: i64,

@@ -78,7 +78,7 @@ impl Host {
     }
 }
 
-fn address(number: u8, port: u16) -> SocketAddr {
+pub(crate) fn address(number: u8, port: u16) -> SocketAddr {
     SocketAddr::from(([192, 0, 2, number + 1], port))
 }
 
@@ -87,7 +87,7 @@ fn text(error: impl ToString) -> String {
 }
 
 /// Starts a source of `size` members with peer certificates of `ca`, and waits until it serves.
-fn start_source(sim: &Sim, id: &InstanceId, size: u8, ca: &KeyPair) -> Result<(), String> {
+pub(crate) fn start_source(sim: &Sim, id: &InstanceId, size: u8, ca: &KeyPair) -> Result<(), String> {
     let peers: Vec<String> =
         (0..size).map(|number| format!("node-{number}=https://{}", address(number, 2380))).collect();
     let mut run = Spec::new(VERSIONS[1].clone()).run_config(0);
@@ -209,7 +209,7 @@ fn cut(scenario: &Scenario, cuts_source: bool) {
 }
 
 /// Runs in bad weather for up to `longest` milliseconds, then crashes the control plane.
-fn stop_anywhere(
+pub(crate) fn stop_anywhere(
     scenario: &mut Scenario,
     longest: u64,
     check: impl Fn(&State, &InstanceId) -> Result<(), String>,

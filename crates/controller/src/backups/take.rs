@@ -57,7 +57,7 @@ pub(crate) async fn take_now(
     {
         source = external::backups::newest_hosted(&world.clusters(), cluster, open.source.cluster_id).await;
     }
-    snapshot.fingerprint = external::backups::fingerprint(world, cluster, source.as_ref()).await;
+    let serving = source.clone();
     if source.is_none() {
         source = external::backups::survivor(world, cluster).await;
     }
@@ -77,6 +77,8 @@ pub(crate) async fn take_now(
         ),
         Err(error) => tracing::warn!(instance = %id, snapshot = snapshot.name, %error, "cannot take a snapshot"),
     }
+    snapshot.fingerprint =
+        external::backups::fingerprint(world, cluster, serving.as_ref().filter(|_| taken.is_ok())).await;
     let recorded = settle(world, &snapshot, taken.as_ref()).await?;
     match taken {
         Ok(_) => Ok(recorded),

@@ -90,7 +90,7 @@ pub(crate) async fn survivor(world: &World, seen: &Cluster<'_>) -> Option<Source
     })
 }
 
-/// Identifies the history that a snapshot of an attached cluster will belong to.
+/// Identifies the history that a snapshot of an attached cluster belongs to.
 pub(crate) async fn fingerprint(
     world: &World,
     seen: &Cluster<'_>,

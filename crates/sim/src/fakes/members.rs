@@ -266,6 +266,14 @@ impl Members for SimMembers {
         self.0.effect(format!("observe {instance}"), apply, |_| refused(format!("look at {instance}"))).await
     }
 
+    async fn release(&self, instance: &InstanceId) -> Result<(), Error> {
+        let apply = |state: &mut State| {
+            state.host.released.insert(instance.clone());
+            Ok(())
+        };
+        self.0.effect(format!("hand over {instance}"), apply, |_| refused(format!("hand over {instance}"))).await
+    }
+
     async fn forget(&self, instance: &InstanceId) -> Result<(), Error> {
         let apply = |state: &mut State| {
             state.host.quarantined.remove(instance);
@@ -537,6 +545,11 @@ impl State {
         let names = self.host.quarantined.get(instance).map(|kept| kept.keys().cloned().collect());
         let quarantine =
             QuarantineFolder { folder: "/quarantine".to_owned(), names: Some(names.unwrap_or_default()), room: None };
-        MembersView { members: members.collect(), unlisted: None, quarantine, released: false }
+        MembersView {
+            members: members.collect(),
+            unlisted: None,
+            quarantine,
+            released: self.host.released.contains(instance),
+        }
     }
 }
