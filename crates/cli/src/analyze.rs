@@ -8,9 +8,8 @@ use std::{
     time::{Duration, Instant},
 };
 
-use anyhow::{Context, Result, anyhow, bail, ensure};
+use anyhow::{Context, Result, bail, ensure};
 use cetcd_api::{
-    Language,
     actions::{CreateEtcdSnapshotRequest, DescribeEtcdKeyspaceRequest},
     structures::{EtcdKeyspace, EtcdSpace, EtcdSpaceRow, EtcdSpaceTable},
 };
@@ -80,7 +79,7 @@ pub fn run(global: &Global, analyze: &Analyze) -> Result<()> {
         rows: analyze.top,
     };
     // Checked here too, so that --fresh takes no snapshot for an invalid request.
-    let (options, rows) = keyspace_options(&request).map_err(|error| anyhow!("{}", error.message(Language::En)))?;
+    let (options, rows) = keyspace_options(&request)?;
     let (source, analysis, data) = if let Some(path) = &analyze.file {
         let read = |path: &Path| of_file(path, &options).with_context(|| format!("cannot analyze {}", path.display()));
         let (now, earlier) = (read(path)?, analyze.since.as_ref().map(|since| read(Path::new(since))).transpose()?);

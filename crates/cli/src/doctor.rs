@@ -28,6 +28,7 @@ use super::{
     Exit, Global,
     client::Client,
     output::{print, size, text},
+    permissions,
 };
 use cetcd_server::{advisories, disks, policies, serve, settings::Settings, state, storage};
 
@@ -67,6 +68,9 @@ pub fn run(global: &Global, doctor: &Doctor) -> Result<ExitCode> {
 
 /// Makes every check. One that cannot be made has failed.
 pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
+    if permissions::needs_sudo(&global.data_dir()) {
+        return Ok(unprivileged_checks(&global.data_dir()));
+    }
     let settings = global.settings(doctor.config.as_deref())?;
     let dir = std::path::absolute(&settings.data_dir)?;
     // Before the first start, the disk that it will be on.
@@ -86,15 +90,25 @@ pub fn checks(global: &Global, doctor: &Doctor) -> Result<Vec<Value>> {
         ("certificate", certificate(&settings)),
         ("service", service(&Global { data_dir: Some(dir.clone()), ..global.clone() }, &settings)),
     ];
-    let shown = |(name, found): (&str, Result<Found>)| {
-        let (state, finding) = match found {
-            Ok(Found::Well(seen)) => ("ok", seen),
-            Ok(Found::Warning(seen)) => ("warning", seen),
-            Err(error) => ("failed", format!("{error:#}")),
-        };
-        json!({ "Name": name, "State": state, "Finding": finding })
-    };
     Ok(all.map(shown).into())
+}
+
+/// Makes the checks that need neither the service's files nor its settings.
+fn unprivileged_checks(dir: &Path) -> Vec<Value> {
+    let rest =
+        format!("the other checks were skipped, because you cannot read {}. Run `sudo cetcd doctor`", dir.display());
+    [("host", host()), ("clock", clock(dir)), ("ports", ports()), ("permissions", Ok(Found::Warning(rest)))]
+        .map(shown)
+        .into()
+}
+
+fn shown((name, found): (&str, Result<Found>)) -> Value {
+    let (state, finding) = match found {
+        Ok(Found::Well(seen)) => ("ok", seen),
+        Ok(Found::Warning(seen)) => ("warning", seen),
+        Err(error) => ("failed", format!("{error:#}")),
+    };
+    json!({ "Name": name, "State": state, "Finding": finding })
 }
 
 /// The words after `label` in a file of the kernel.

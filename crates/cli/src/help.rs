@@ -19,7 +19,7 @@ const COMPLETE: &str = "CETCD_COMPLETE";
 
 /// Every command, by what a person wants to do.
 pub const GROUPS: [(&str, &[&str]); 9] = [
-    ("Get started", &["serve", "login", "create", "credentials", "ctl", "console"]),
+    ("Get started", &["serve", "login", "create", "kv", "credentials", "console"]),
     (
         "Inspect",
         &["status", "list", "get", "members", "top", "slow", "analyze", "alarm", "events", "logs", "tasks", "wait"],
@@ -33,7 +33,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Move in and out", &["import", "attach", "migrate", "release"]),
     ("Control access", &["auth", "internet", "access", "account", "audit"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),
-    ("Tools", &["context", "whoami", "api", "report", "completions", "version"]),
+    ("Tools", &["ctl", "env", "context", "whoami", "api", "report", "completions", "version"]),
 ];
 
 /// The commands that the short help describes. It lists only the names of the others.
@@ -42,7 +42,7 @@ const COMMON: [&str; 14] = [
     "login",
     "create",
     "credentials",
-    "ctl",
+    "kv",
     "console",
     "list",
     "status",

@@ -19,8 +19,10 @@ mod context;
 mod create;
 mod credentials;
 mod ctl;
+mod delete;
 mod doctor;
 mod duration;
+mod env;
 mod events;
 mod exit;
 mod follow;
@@ -30,6 +32,7 @@ mod import;
 mod instances;
 mod internet;
 mod keys;
+mod kv;
 mod login;
 mod members;
 mod migrate;
@@ -39,6 +42,7 @@ mod operate;
 mod output;
 mod parameters;
 mod password;
+mod permissions;
 mod policy;
 mod progress;
 mod prometheus;
@@ -224,6 +228,11 @@ enum Command {
     Get(instances::Get),
     /// Show, save, issue or rotate the TLS credentials of an instance
     Credentials(credentials::Credentials),
+    /// Get, put, delete or watch the keys of an instance
+    #[command(subcommand)]
+    Kv(kv::Kv),
+    /// Print the variables that point etcdctl at an instance: eval "$(cetcd env ID)"
+    Env(env::Env),
     /// Run the matching etcdctl against an instance: cetcd ctl ID -- get --prefix /
     Ctl(ctl::Ctl),
     /// Show what takes the space in an instance or a snapshot file
@@ -314,7 +323,7 @@ enum Command {
     /// List the subnets available for members
     Subnets,
     /// Delete an instance and wait until it is gone. An attached cluster is only detached
-    Delete(instances::Delete),
+    Delete(delete::Delete),
     /// Take an instance out of cetcd and keep its members running
     Release(release::Release),
     /// List API actions, print the API schema, or call an action
@@ -398,12 +407,14 @@ enum Command {
 /// Runs the command that the process's arguments name, and returns its exit code.
 pub fn main() -> ExitCode {
     let (arguments, matches) = help::parse();
+    let data_dir = arguments.global.data_dir();
     match run(arguments) {
         Ok(code) => code,
         Err(error) if error.is::<output::NoReader>() => ExitCode::SUCCESS,
         Err(mut error) => {
             refusal::name_flags(&mut error, &matches);
             output::note(format_args!("cetcd: {error:#}"));
+            permissions::suggest_sudo(&error, &data_dir);
             Exit::of(&error).into()
         }
     }
@@ -467,6 +478,8 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
         Command::Slow(wanted) => slow::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
+        Command::Kv(command) => kv::run(&Client::open(&global)?, &command, global.output)?,
+        Command::Env(wanted) => env::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Ctl(ctl) => return ctl::run(&global, &ctl),
         Command::Resize(resize) => change::resize(&Client::open(&global)?, &resize)?,
         Command::Renew(renew) => change::renew(&Client::open(&global)?, &renew, global.output)?,
@@ -493,7 +506,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
             policy::run(&Client::open(&global)?, &command, global.output)?
         }
         Command::Release(release) => release::run(&Client::open(&global)?, &release)?,
-        Command::Delete(delete) => instances::delete(&Client::open(&global)?, &delete)?,
+        Command::Delete(delete) => delete::delete(&Client::open(&global)?, &delete)?,
     }
     output::finish(global.output)?;
     Ok(ExitCode::SUCCESS)

@@ -96,6 +96,9 @@ pub fn run(client: &Client, command: &Inspect, format: Format) -> Result<()> {
 
 /// Prints what DescribeEtcdMembers answered.
 pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format) -> Result<()> {
+    let is_terminal = std::io::stdout().is_terminal();
+    let none_serves =
+        answer.members.iter().flatten().all(|one| one.status != "Running" && one.role.as_deref() != Some("Leader"));
     let is_external = answer.members.iter().flatten().any(|member| member.etcd_name.is_some());
     let headings =
         ["member", "status", "role", "behind", "database", "version", if is_external { "etcd name" } else { "zone" }];
@@ -106,6 +109,14 @@ pub fn print_members(answer: &Reply<DescribeEtcdMembersResponse>, format: Format
         headings,
         |member| {
             let [name, status, role, lag, version, zone] = cells!(member; name, status, role, lag, version, zone);
+            // Scripts get the API's words.
+            let status = match member.data_lost {
+                Some(true) if is_terminal => "Data lost".to_owned(),
+                _ if is_terminal && none_serves && status == "Unhealthy" && member.role.is_some() => {
+                    "No quorum".to_owned()
+                }
+                _ => status,
+            };
             let zone = member.etcd_name.clone().unwrap_or(zone);
             [name, status, role, lag, member.database_size.map_or_else(|| "unknown".to_owned(), size), version, zone]
         },

@@ -62,19 +62,20 @@ pub fn finish(format: Format) -> Result<()> {
 
 /// Prints data on stdout, without adding a newline. Control characters other than line ends and tabs are escaped.
 pub fn write(text: fmt::Arguments<'_>) -> Result<()> {
-    write_unescaped(&printable(&text.to_string()))
+    write_bytes(printable(&text.to_string()).as_bytes())
 }
 
 /// Moves the cursor to the top left corner and erases the screen from there.
 pub fn clear_screen() -> Result<()> {
-    write_unescaped("\x1b[H\x1b[J")
+    write_bytes(b"\x1b[H\x1b[J")
 }
 
-fn write_unescaped(text: &str) -> Result<()> {
+/// Prints without escaping. Never pass users' data while stdout is a terminal.
+pub fn write_bytes(bytes: &[u8]) -> Result<()> {
     *outcome() = Outcome::Printed;
     super::progress::erase();
     let mut stdout = io::stdout().lock();
-    match stdout.write_all(text.as_bytes()).and_then(|()| stdout.flush()) {
+    match stdout.write_all(bytes).and_then(|()| stdout.flush()) {
         Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Err(NoReader.into()),
         written => Ok(written?),
     }

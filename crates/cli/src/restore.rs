@@ -213,7 +213,8 @@ fn scan(client: &Client, id: &str) -> Result<Option<String>> {
     }
 }
 
-fn is_good(backup: &EtcdBackup) -> bool {
+/// Whether the record shows no reason why the backup could not be restored.
+pub fn is_good(backup: &EtcdBackup) -> bool {
     backup.state == "done" && backup.proof_state != "failed"
 }
 

@@ -1,5 +1,7 @@
 //! `cetcd snapshot`: taking, listing, restoring and removing backups; and, on the host of the service, reading them.
 
+mod diff;
+
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail};
@@ -35,6 +37,8 @@ pub enum Snapshots {
         /// Name or ID of the instance [default: all instances, including deleted ones]
         id: Option<String>,
     },
+    /// List the keys that were added, changed and removed between two snapshots
+    Diff(diff::Diff),
     /// Delete a snapshot
     Delete {
         /// Name or ID of the instance
@@ -141,6 +145,7 @@ pub fn run(global: &Global, command: &Snapshots) -> Result<()> {
             }
             Ok(())
         }
+        Snapshots::Diff(wanted) => diff::run(&Client::open(global)?, wanted, format),
         Snapshots::Restore(wanted) => restore::run(global, wanted),
         Snapshots::Import(wanted) => import::run(global, wanted),
         Snapshots::Test(test) | Snapshots::Prove(test) => {
