@@ -27,6 +27,10 @@ impl AnyReconciler {
         Self::External(Box::new(ExternalReconciler::new(Arc::new(world), metrics, id, view)), follow.boxed())
     }
 
+    pub fn summary(&self) -> String {
+        if let Self::Hosted(reconciler) = self { reconciler.summary() } else { String::new() }
+    }
+
     pub async fn reconcile(&mut self) -> Result<Reconciled> {
         match self {
             Self::Hosted(reconciler) => reconciler.reconcile().await,
