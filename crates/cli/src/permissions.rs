@@ -41,9 +41,10 @@ pub fn create_for_service(dir: &Path, data_dir: &Path) -> Result<()> {
     let Some(service) = fs::metadata(data_dir).ok().filter(|owner| owner.uid() != 0 && geteuid().is_root()) else {
         return Ok(());
     };
-    // Inside its own directory, the service also writes.
-    let own = std::path::absolute(data_dir)?;
-    for one in missing.into_iter().filter(|one| one.starts_with(&own)) {
+    // Inside a directory of its own, the service also writes.
+    let parent = dir.ancestors().nth(missing.len()).and_then(|parent| fs::metadata(parent).ok());
+    let is_own = parent.is_some_and(|parent| parent.uid() == service.uid());
+    for one in missing.into_iter().filter(|_| is_own) {
         lchown(one, Some(service.uid()), Some(service.gid()))
             .with_context(|| format!("cannot set the owner of {}", one.display()))?;
     }

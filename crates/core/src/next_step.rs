@@ -255,8 +255,8 @@ impl NextStep {
     pub fn advice(&self, id: &InstanceId) -> [String; 2] {
         let texts = match self {
             Self::Recover => [
-                "If the members that are down cannot be brought back, run COMMAND. It shows which data a forced recovery would keep, and changes nothing until you add `--yes`.",
-                "若故障成员无法恢复，请执行 COMMAND。它会显示强制恢复将保留哪些数据，加上 `--yes` 之后才会正式执行。",
+                "If the members that are down cannot be brought back, run COMMAND (RecoverEtcdInstance with DryRun). It shows which data a forced recovery would keep, and changes nothing until you add `--yes`.",
+                "若故障成员无法恢复，请执行 COMMAND（即 RecoverEtcdInstance 的 DryRun）。它会显示强制恢复将保留哪些数据，加上 `--yes` 之后才会正式执行。",
             ],
             Self::Wait => [
                 "A restore or a forced recovery is in progress. Follow it with COMMAND. If it keeps failing, fix the cause or restore another snapshot, which replaces it.",
