@@ -169,7 +169,7 @@ def test_policies_are_made_changed_and_deleted_and_the_first_comes_with_the_inst
     api.extension("DeleteEtcdSnapshotPolicy", {"InstanceId": instance, "SnapshotPolicyName": "default-backup-policy"})
     assert policies() == {}
     refused("ResourceNotFound", lambda: api.call("ModifyEtcdSnapshotPolicy", wanted))
-    cetcd(server, "policy", "create", instance, "often", "--interval", "60", "--keep", "2", "--keep-daily", "3", "--test-every", "0")
+    cetcd(server, "policy", "create", instance, "often", "--interval", "60", "--keep", "2", "--keep-daily", "3", "--prove-every", "0")
     listed, = cetcd(server, "policy", "list", instance, "--output", "json")
     assert (listed["BackupInterval"], listed["MaxBackupCount"], listed["KeepDaily"], listed["ProveEvery"]) == (60, 2, 3, 0)
     # Every minute, at a second of its own: the run comes by itself.

@@ -41,7 +41,7 @@ pub struct Settings {
     /// Memory per member in GiB
     #[arg(long, requires = "cpu", value_name = "GIB")]
     memory: Option<u64>,
-    /// How much key history etcd keeps: a duration such as 2h or 7d, or a number of revisions
+    /// How much key history etcd keeps: a duration such as 2h or 7d, a number of revisions, or `all`
     #[arg(long, value_name = "RETENTION")]
     keep_history: Option<String>,
     /// Disk size per member in GB. It cannot be reduced. The database quota is half the disk size, up to 8 GiB
@@ -149,6 +149,7 @@ fn compaction(retention: &str) -> EtcdAutoCompactionSettings {
         auto_compaction_retention: match long {
             Some(seconds) if seconds.is_multiple_of(3600) => format!("{}h", seconds / 3600),
             Some(seconds) => format!("{seconds}s"),
+            None if cetcd_text::keyword(retention) == "all" => String::new(),
             None => retention.to_owned(),
         },
     }
