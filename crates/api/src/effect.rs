@@ -70,6 +70,8 @@ effects! {
     // Deletion
     SHORTENS_RETENTION: "makes the policy keep fewer backups, or keep them for a shorter time", "会减少该策略保留的备份数量或缩短保留时间",
         needs [DeleteEtcdSnapshot];
+    SHORTENS_ARCHIVE: "makes the WAL archive keep fewer days", "会缩短 WAL 归档的保留天数",
+        needs [DeleteEtcdSnapshot];
     ADOPTS_BACKUPS: "applies retention to the backups of a deleted policy with the same name", "会按新的保留规则清理同名的已删除策略留下的备份",
         needs [DeleteEtcdSnapshot];
     SCHEDULES_BACKUP_DELETION: "marks the backups to be deleted with the instance", "会使备份随实例一起删除",

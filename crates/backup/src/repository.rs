@@ -89,6 +89,13 @@ impl Repository {
         Self { store, clock, entropy }
     }
 
+    /// A separate repository under `prefix`, which ends in a slash.
+    #[must_use]
+    pub fn under(&self, prefix: &str) -> Self {
+        let store = crate::store::Prefixed { objects: Arc::clone(&self.store), prefix: prefix.to_owned() };
+        Self { store: Arc::new(store), ..self.clone() }
+    }
+
     pub(crate) fn clock(&self) -> &dyn Clock {
         &*self.clock
     }

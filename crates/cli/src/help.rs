@@ -29,7 +29,10 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
         "Maintain and repair",
         &["restart", "move-leader", "defrag", "compact", "disarm", "pause", "resume", "recover", "doctor"],
     ),
-    ("Back up and monitor", &["backup", "restore", "snapshot", "backup-policy", "store", "prometheus", "silence"]),
+    (
+        "Back up and monitor",
+        &["backup", "restore", "snapshot", "archive", "backup-policy", "store", "prometheus", "silence"],
+    ),
     ("Move in and out", &["import", "attach", "migrate", "release"]),
     ("Control access", &["auth", "internet", "access", "account", "audit"]),
     ("Resources and billing", &["versions", "subnets", "quota", "usage", "renew"]),

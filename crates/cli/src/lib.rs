@@ -6,6 +6,7 @@ mod address;
 mod analyze;
 mod api;
 mod apply;
+mod archive;
 mod arguments;
 mod attach;
 mod audit;
@@ -237,6 +238,9 @@ enum Command {
     Ctl(ctl::Ctl),
     /// Show what takes the space in an instance or a snapshot file
     Analyze(analyze::Analyze),
+    /// Archive every write, so that any moment can be restored
+    #[command(subcommand)]
+    Archive(archive::Archive),
     /// Show the slow requests that the members logged, and their clients
     Slow(slow::Slow),
     /// Change the number of members and wait until they are serving
@@ -388,6 +392,14 @@ enum Command {
         /// Address at which the server reaches the agent
         address: IpAddr,
     },
+    /// Copy an instance's WAL to backup storage (started by serve)
+    #[command(hide = true)]
+    Archiver {
+        #[arg(long)]
+        dir: PathBuf,
+        #[arg(long)]
+        members: PathBuf,
+    },
     /// Run the proxy that exposes member metrics to Prometheus (started by serve)
     #[command(hide = true)]
     MetricsProxy {
@@ -431,6 +443,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
     match command {
         Command::ExecSession { program } => return Ok(background::exec_session(&program)),
         Command::Endpoint { dir } => background::endpoint(dir)?,
+        Command::Archiver { dir, members } => background::archiver(&dir, members)?,
         Command::MetricsProxy { dir, members } => background::metrics_proxy(dir, members)?,
         Command::Agent { listen, certificates, config } => {
             background::agent(&global, listen, certificates, config.as_deref())?;
@@ -477,6 +490,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Get(get) => instances::get(&Client::open(&global)?, &get, global.output)?,
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
         Command::Slow(wanted) => slow::run(&Client::open(&global)?, &wanted, global.output)?,
+        Command::Archive(command) => archive::run(&Client::open(&global)?, &command, global.output)?,
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
         Command::Kv(command) => kv::run(&Client::open(&global)?, &command, global.output)?,
         Command::Env(wanted) => env::run(&Client::open(&global)?, &wanted, global.output)?,

@@ -66,6 +66,7 @@ fields! {
     Ca = "tls.caSecret",
     Hibernate = "hibernate",
     MaintenanceWindow = "maintenanceWindow",
+    Archive = "archive",
     BackupInterval = "backup.intervalSeconds",
     KeepLast = "backup.keepLast",
     KeepHourly = "backup.keepHourly",
@@ -99,6 +100,7 @@ impl Field {
             // API users may still end the overlap of a rotation, and skip the backup of a hibernation.
             Self::Ca => one.requests.credentials.rotations != other.requests.credentials.rotations,
             Self::Hibernate => a.hibernate.is_some() != b.hibernate.is_some(),
+            Self::Archive => one.meta.archive_days != other.meta.archive_days,
             Self::MaintenanceWindow => one.meta.window != other.meta.window,
             Self::BackupInterval | Self::KeepLast | Self::KeepHourly | Self::KeepDaily | Self::KeepWeekly => false,
         }

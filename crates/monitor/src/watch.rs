@@ -98,6 +98,7 @@ pub struct Monitor {
     leadership: OnceLock<Arc<dyn Leadership>>,
     disks: Mutex<Vec<Disk>>,
     pub(crate) api_certificate: OnceLock<crate::health::ApiCertificateCheck>,
+    pub(crate) archives: OnceLock<crate::health::ArchiveCheck>,
 }
 
 /// What is remembered of an instance.
@@ -125,6 +126,7 @@ impl Monitor {
             leadership: OnceLock::new(),
             disks: Mutex::default(),
             api_certificate: OnceLock::new(),
+            archives: OnceLock::new(),
         })
     }
 

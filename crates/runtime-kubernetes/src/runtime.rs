@@ -297,6 +297,11 @@ impl Memory {
 
 #[async_trait]
 impl Objects for Runtime {
+    fn workloads(&self, ordinal: u32) -> Result<Arc<dyn cetcd_runtime::Workloads>, Error> {
+        let agent = self.agent(&name(&self.id, ordinal))?;
+        Ok(agent)
+    }
+
     fn drift(&self, layout: Layout<'_>) -> Option<Drift> {
         if *self.instance() != *layout.instance {
             *lock(&self.instance) = Arc::new(layout.instance.clone());

@@ -32,8 +32,8 @@ pub use self::{
     orchestrator::{Layout, Objects, Orchestrated, Orchestrator},
     software::Software,
     workloads::{
-        CONFIG_DIR, CommandLine, Files, OnChange, Workload, WorkloadId, WorkloadKind, WorkloadPrograms, WorkloadSpec,
-        WorkloadView, Workloads,
+        ARCHIVER, CONFIG_DIR, CommandLine, Files, OnChange, REPORT_FILE, Workload, WorkloadId, WorkloadKind,
+        WorkloadPrograms, WorkloadSpec, WorkloadView, Workloads,
     },
 };
 

@@ -6,6 +6,7 @@ pub mod advisories;
 pub mod agent;
 mod analyses;
 pub mod api_certificate;
+pub mod archives;
 mod audit_copy;
 pub mod bundle;
 pub mod copies;

@@ -50,6 +50,7 @@ use self::options::{endpoint_command, gateway_options, own_command, runtime_opti
 use self::{assembly::Runtime, leader::Leader};
 use crate::{
     advisories,
+    archives::Archives,
     audit_copy::AuditCopy,
     copies::Copies,
     disks,
@@ -152,11 +153,15 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     registry.register_collector(Box::new(metrics::Store { trouble: state.trouble() }));
     let alert_metrics = AlertMetrics::default();
     alert_metrics.register(&mut registry);
+    let (store, view) = (Arc::clone(&base.store), Arc::clone(&base.view));
+    let archives = Archives::open(&base.settings, &base.dir, world.clone(), store, view, Arc::clone(&backups)).await?;
+    archives.report(&monitor, &mut registry);
     let probe = storage_probe(&base, &backups);
     let imports = imports(&base, &backups, &world.leadership)?;
     let clients: Arc<dyn cetcd_service::EndpointClients> = Arc::clone(&hosts) as _;
     let sites: Arc<dyn cetcd_service::MemberSites> = Arc::clone(&hosts) as _;
-    let service = service(&base, (world.clusters(), hosts), Arc::new(ForHandlers::new(backups)), &monitor, &accounts)?;
+    let for_handlers = Arc::new(ForHandlers::new(backups, Arc::clone(&archives)));
+    let service = service(&base, (world.clusters(), hosts), for_handlers, &monitor, &accounts)?;
     let service = Service { sites: Some(sites), clients: Some(clients), ..service };
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
@@ -206,6 +211,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
         metrics: controller_metrics,
         meter,
         probe,
+        archives: Arc::clone(&archives),
         prometheus,
         #[cfg(feature = "kubernetes")]
         resources,
@@ -239,6 +245,7 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     // A Prometheus that watches instances verifies the API, too.
     let renewed = move || reached().map(|now| drop(publish.send_replace(now)));
     background.spawn(tls::keep_current(presented, renewed, reload, stop.clone()));
+    background.spawn(archives.follow(stop.clone()));
     background.spawn(monitor.run(stop.clone()));
     background.spawn(guarded(follow_view, stop.clone()));
     let mut trouble = state.trouble();

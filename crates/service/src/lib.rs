@@ -40,6 +40,7 @@ pub use dispatch::{Admit, BoxedHandler, Dispatch, Handler, Outcome, Screen, rout
 pub use dry_run::RequestStore;
 pub use error::Error;
 pub use handlers::{
+    archive::Archives,
     backups::buckets::AllowedBuckets,
     backups::import::{
         IMPORT_PATH, ImportPermit, TicketHolder,

@@ -1,5 +1,6 @@
 //! The actions of the API, each declared once. [`for_each_action!`](crate::for_each_action) lists them.
 
+mod archive;
 mod attributes;
 mod backups;
 mod certificates;
@@ -30,6 +31,7 @@ mod snapshots;
 mod usage;
 mod users;
 
+pub use archive::*;
 pub use attributes::*;
 pub use backups::*;
 pub use certificates::*;

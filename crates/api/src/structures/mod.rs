@@ -1,6 +1,7 @@
 //! The structures of the API, each declared once: the document's 19, and ours in `health`, `backup`, `etcd_users`, `inspect`,
 //! `prometheus` and `query`; those of CAM in `identity`.
 
+mod archive;
 mod backup;
 mod billing;
 mod ca;
@@ -21,6 +22,7 @@ mod slow;
 mod snapshot;
 mod task;
 
+pub use archive::EtcdArchiveSpan;
 pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer};
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
 pub use ca::{EtcdCa, EtcdCaInput};

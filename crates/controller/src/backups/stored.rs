@@ -1,5 +1,6 @@
 //! Backups in object storage, as [`cetcd_backup`] keeps them, each instance's under a key of its own.
 
+mod archive;
 mod import;
 mod keys;
 mod places;

@@ -273,6 +273,20 @@ conditions! {
         advice: "The service could not list, write, read or delete a test object. Fix the cause shown in the reason. Check that the storage is reachable, that the bucket exists, and that `backup.url` and its credentials are correct. The condition clears at the next successful probe."
             / "服务无法列出、写入、读取或删除测试对象。请根据所示原因处理：确认存储可以访问、存储桶存在，且 `backup.url` 及其凭据正确。下次探测成功后，该状况会自动解除。",
     }
+    /// New writes reach the WAL archive.
+    ArchiveCurrent {
+        Warning, alert: "EtcdArchiveBehind", next: "cetcd archive status ID",
+        trouble: "new writes are not being archived" / "新的写入未被归档",
+        advice: "Clients are not affected, but a restore would lose the writes that are not archived. Fix the cause shown in the reason, which is usually the backup storage. The archiver then catches up by itself."
+            / "客户端不受影响，但恢复时会丢失尚未归档的写入。请根据所示原因处理，通常是备份存储的问题。之后归档进程会自动追上。",
+    }
+    /// The WAL archive has no gap, damage or conflict.
+    ArchiveIntact {
+        Warning, alert: "EtcdArchiveIncomplete", next: "cetcd archive status ID",
+        trouble: "the WAL archive has a gap or another fault" / "WAL 归档存在缺口或其他问题",
+        advice: "`cetcd archive status ID` lists the periods that can be restored. After a gap, cetcd takes a new base by itself. Check that no lifecycle rule deletes objects under `archive/` and that no second service uses this storage, then run `cetcd archive verify ID`."
+            / "`cetcd archive status ID` 会列出可恢复的时段。出现缺口后，cetcd 会自动创建新的基础快照。请确认没有生命周期规则删除 `archive/` 下的对象，也没有第二个服务使用该存储，然后执行 `cetcd archive verify ID`。",
+    }
     /// Every stored snapshot was found at the last check.
     BackupsPresent {
         Warning, alert: "EtcdBackupMissing", next: "cetcd snapshot list ID",

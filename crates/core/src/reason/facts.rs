@@ -532,6 +532,23 @@ facts! {
     KeptUntil { path: String, until: Timestamp }
         "the quarantined data in {path} is kept until {until}" / "隔离数据 {path} 保留至 {until}",
 
+    // The WAL archive.
+    ArchiveBehind { seconds: i64 as Seconds } "the archive is {seconds} behind" / "归档落后 {seconds}",
+    ArchiverFailing { seconds: i64 as Seconds, error: String }
+        "the archive is {seconds} behind: {error}" / "归档落后 {seconds}：{error}",
+    ArchiveNeedsBase { error: String } "no base can be taken for the archive: {error}" / "无法为归档创建基础快照：{error}",
+    ArchiveEmpty "the archive has no intact base" / "归档中没有完好的基础快照",
+    ArchiveGap { from: Timestamp, to: Timestamp } "the archive has a gap from {from} to {to}" / "归档在 {from} 至 {to} 之间存在缺口",
+    ArchiveHasSecondWriter { timeline: String }
+        "another service is writing timeline {timeline} of this archive" / "另一个服务正在写入此归档的时间线 {timeline}",
+    ArchiveForked { timeline: String }
+        "two members or archivers have different entries in timeline {timeline}" / "两个成员或归档进程在时间线 {timeline} 中的条目不一致",
+    ArchiveDamaged { count: usize, object: String }
+        "damaged archive objects: {count}; the first is {object}" / "{count} 个归档对象已损坏，第一个是 {object}",
+    ArchiveUnlisted { error: String } "an earlier location cannot be listed: {error}" / "无法列出先前的存储位置：{error}",
+    ArchiveUpkeepFailed { error: String } "the archive's maintenance failed: {error}" / "归档维护失败：{error}",
+    ArchiveTestFailed { error: String } "the archive failed its restore test: {error}" / "归档未通过恢复测试：{error}",
+
     // Backups.
     NoPolicyTakesBackups "the instance has no active backup policy" / "实例没有生效的备份策略",
     BackupAge { name: String, seconds: i64 as Seconds, policy: String, interval: i64 as Seconds }

@@ -320,6 +320,14 @@ pub fn changes(spec: &InstanceSpec, current: Current<'_>) -> Vec<Request> {
         all.push(Request::of(Field::Ca.path(), Timing::Early, &request));
     }
     all.extend(member_changes(spec, instance));
+    match (spec.archive.as_ref().map(|wanted| (wanted.enabled, wanted.retention_days)), instance.spec.meta.archive_days)
+    {
+        (Some((true, days)), kept) if kept.is_none() || days.or(kept) != kept => {
+            add(Timing::Any, "EnableEtcdArchive", json!({ "RetentionDays": days }));
+        }
+        (Some((false, _)), Some(_)) => add(Timing::Any, "DisableEtcdArchive", json!({})),
+        _ => {}
+    }
     // Last, because a hibernated instance accepts no other change.
     if spec.hibernate == Some(true) && has.hibernate.is_none() {
         let request = HibernateEtcdInstanceRequest { instance_id: id(), ..Default::default() };

@@ -101,6 +101,7 @@ pub struct InstanceSpec {
     pub auth: Option<Auth>,
     pub tls: Tls,
     pub backup: Schedule,
+    pub archive: Option<Archive>,
     pub maintenance_window: Option<String>,
     pub bootstrap: Option<Bootstrap>,
     pub hibernate: Option<bool>,
@@ -110,6 +111,13 @@ pub struct InstanceSpec {
 impl Spec for InstanceSpec {
     const KIND: Kind = Kind::EtcdInstance;
     type Status = InstanceStatus;
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Archive {
+    pub enabled: bool,
+    pub retention_days: Option<u32>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]

@@ -17,7 +17,7 @@ use cetcd_store::{
 use tokio::{sync::oneshot, time::timeout};
 use tokio_util::{sync::CancellationToken, task::TaskTracker};
 
-use crate::{metering::Meter, settings::Settings};
+use crate::{archives::Archives, metering::Meter, settings::Settings};
 
 /// How long the first observation of every instance is waited for: one that cannot be observed must not keep the others from
 /// being served.
@@ -34,6 +34,7 @@ pub(super) struct Leader {
     pub metrics: Metrics,
     pub meter: Meter,
     pub probe: StorageProbe,
+    pub archives: Arc<Archives>,
     pub prometheus: PrometheusWorld,
     pub alerts: cetcd_alert::Dependencies,
     /// Where custom resources are followed.
@@ -58,6 +59,7 @@ impl Leader {
         }
         let probed = CancellationToken::new();
         work.spawn(self.probe.clone().run(probed.clone(), end.clone()));
+        work.spawn(Arc::clone(&self.archives).lead(end.clone()));
         work.spawn(self.meter.clone().run(end.clone()));
         work.spawn(self.prometheus.clone().run(end.clone()));
         #[cfg(feature = "kubernetes")]

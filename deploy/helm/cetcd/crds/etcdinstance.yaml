@@ -132,6 +132,13 @@ spec:
                     keepHourly: {type: integer, minimum: 0, maximum: 1000}
                     keepDaily: {type: integer, minimum: 0, maximum: 1000}
                     keepWeekly: {type: integer, minimum: 0, maximum: 1000}
+                archive:
+                  description: Archives every write for point-in-time recovery. The service's backup.url must be an s3:// location.
+                  type: object
+                  required: [enabled]
+                  properties:
+                    enabled: {type: boolean}
+                    retentionDays: {type: integer, minimum: 1, maximum: 365}
                 maintenanceWindow:
                   description: For example 02:00-05:00 or 02:00-05:00 Asia/Shanghai. An empty string selects the service's window.
                   type: string

@@ -17,6 +17,11 @@ pub trait BackupStorage: Send + Sync + 'static {
     /// Lists the complete snapshots of an instance in `bucket`, or in the default location.
     async fn list(&self, instance: &InstanceId, bucket: Option<&str>) -> Result<Vec<Snapshot>, Unlisted>;
 
+    /// The WAL archives, if this storage has any.
+    fn archives(&self) -> Option<&dyn crate::Archives> {
+        None
+    }
+
     /// Looks for a stored snapshot's objects.
     async fn locate(&self, snapshot: &Snapshot) -> Finding;
 
