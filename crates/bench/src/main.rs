@@ -5,6 +5,7 @@
 
 mod analyze;
 mod api;
+mod archiver;
 mod backup;
 mod bare;
 mod by_hand;
@@ -111,6 +112,7 @@ enum Part {
     Clients,
     Memory,
     Backup,
+    Archiver,
     Defrag,
     Import,
     Analyze,
@@ -126,6 +128,7 @@ impl Part {
             Self::Clients => "clients",
             Self::Memory => "memory",
             Self::Backup => "backup",
+Self::Archiver => "archiver",
             Self::Defrag => "defrag",
             Self::Import => "import",
             Self::Analyze => "analyze",
@@ -141,6 +144,7 @@ impl Part {
             Self::Clients => clients::measure(bench).await,
             Self::Memory => memory::measure(bench).await,
             Self::Backup => backup::measure(bench).await,
+Self::Archiver => archiver::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
             Self::Import => import::measure(bench).await,
             Self::Analyze => analyze::measure(bench).await,
