@@ -13,7 +13,7 @@ use futures::TryStreamExt;
 use jiff::Timestamp;
 
 use crate::{
-    ArchiveKey, Base, Catalog, Error, Extra, Mark, Point, Reader, Result, Segment, SegmentInfo, Timeline, blocking,
+    ArchiveKey, Base, Catalog, Error, Mark, Point, Reader, Result, Segment, SegmentInfo, Timeline, blocking,
     catalog::{Object, folder, prefix},
     seal::MAX_BYTES,
 };
@@ -124,8 +124,6 @@ impl Archive {
             let timeline = timelines.entry(id.to_owned()).or_default();
             if let Some(segment) = SegmentInfo::parse(&object).filter(|_| !self.damaged.contains(&object.name)) {
                 timeline.segments.push(segment);
-            } else if let Some(extra) = Extra::parse(&object) {
-                timeline.extras.push(extra);
             } else {
                 timeline.others.push(object);
             }
@@ -223,16 +221,5 @@ impl Archive {
             }
         }
         Ok(bytes)
-    }
-
-    /// Stores an object that expires with the entry `last_index`.
-    pub async fn put_extra(&self, timeline: &Timeline, last_index: u64, name: &str, plain: Vec<u8>) -> Result<()> {
-        let name = format!("{}extra/{last_index:020}_{name}", folder(&self.instance, &timeline.id));
-        Ok(put(self.storages[0].objects.as_ref(), &name, self.key().seal(&name, &plain)?).await?)
-    }
-
-    /// Reads such an object.
-    pub async fn extra(&self, _timeline: &Timeline, extra: &Extra) -> Result<Vec<u8>> {
-        self.key().open(&extra.object.name, self.get(&extra.object).await?)
     }
 }

@@ -96,30 +96,6 @@ impl Base {
     }
 }
 
-/// An object that is derived from entries and expires with them.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Extra {
-    /// The name that its writer chose.
-    pub name: String,
-    /// The last entry that it is about.
-    pub last_index: u64,
-    /// The stored size.
-    pub bytes: u64,
-    pub(crate) object: Object,
-}
-
-impl Extra {
-    pub(crate) fn parse(object: &Object) -> Option<Self> {
-        let (index, name) = object.name.rsplit_once("/extra/")?.1.split_once('_')?;
-        Some(Self {
-            name: name.to_owned(),
-            last_index: index.parse().ok()?,
-            bytes: object.bytes,
-            object: object.clone(),
-        })
-    }
-}
-
 /// A position in a timeline.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Point {
@@ -160,8 +136,6 @@ pub struct Timeline {
     pub bases: Vec<Base>,
     /// The segments, by first index. They may overlap.
     pub segments: Vec<SegmentInfo>,
-    /// The derived objects.
-    pub extras: Vec<Extra>,
     /// Damaged objects, halves of bases, and the pointer that archivers in pods share.
     pub(crate) others: Vec<Object>,
     /// The running archiver's last observation. It proves that a quiet cluster had no later write.
@@ -201,7 +175,7 @@ impl Timeline {
     pub(crate) fn objects(&self) -> impl Iterator<Item = &Object> {
         let bases = self.bases.iter().flat_map(|base| &base.objects);
         let segments = self.segments.iter().map(|segment| &segment.object);
-        bases.chain(segments).chain(self.extras.iter().map(|extra| &extra.object)).chain(&self.others)
+        bases.chain(segments).chain(&self.others)
     }
 
     /// When the newest object was written, by the storage's clock.
@@ -226,8 +200,7 @@ impl Timeline {
         let base = &self.bases[kept];
         let bases = self.bases[..kept].iter().flat_map(|base| &base.objects);
         let segments = self.segments.iter().filter(|segment| segment.last <= base.index && segment.to < base.time);
-        let extras = self.extras.iter().filter(|extra| extra.last_index < base.index).map(|extra| &extra.object);
-        let unneeded = bases.chain(segments.map(|segment| &segment.object)).chain(extras).chain(&self.others);
+        let unneeded = bases.chain(segments.map(|segment| &segment.object)).chain(&self.others);
         // A missing base may come back, so nothing is deleted within the window.
         (Some(base), unneeded.filter(is_old).collect())
     }

@@ -16,7 +16,7 @@ mod tests;
 mod upkeep;
 
 pub use archive::{Archive, Storage};
-pub use catalog::{Base, Catalog, Extra, Point, SegmentInfo, Span, Timeline, prefix};
+pub use catalog::{Base, Catalog, Point, SegmentInfo, Span, Timeline, prefix};
 pub use cetcd_wal::Entry;
 pub use reader::Reader;
 pub use seal::ArchiveKey;

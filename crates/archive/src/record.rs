@@ -135,6 +135,12 @@ pub async fn get(store: &dyn Store, id: &InstanceId) -> Result<Option<Record<Arc
     records::get(store, &key(id)).await
 }
 
+/// Returns the current timeline if `entry` is such a record. The locations change only with the timeline.
+pub fn timeline_in(entry: &cetcd_store::Entry) -> Option<String> {
+    entry.key.strip_prefix(PREFIX)?;
+    Some(records::decode::<ArchiveRecord>(entry).ok()?.value.current?.timeline)
+}
+
 /// Reads all records.
 pub async fn all(store: &dyn Store) -> Result<Vec<(InstanceId, ArchiveRecord)>> {
     let mut all = Vec::new();

@@ -46,12 +46,14 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         let mut all = processes::marked(server.data()).into_iter();
         all.find(|process| process.arguments.first().is_some_and(|first| first == "archiver"))
     };
-    let etcd_seconds = || instance.members(&server).iter().map(|member| processor_seconds(member.pid)).sum::<Result<f64>>();
-    let [mut without, mut with, mut rates, mut own_cpu, mut etcd_cpu, mut memory, mut losses]: [Vec<f64>; 7] = Default::default();
+    let etcd_seconds =
+        || instance.members(&server).iter().map(|member| processor_seconds(member.pid)).sum::<Result<f64>>();
+    let [mut without, mut with, mut rates, mut own_cpu, mut etcd_cpu, mut memory, mut losses]: [Vec<f64>; 7] =
+        Default::default();
     for round in 0..if bench.quick { 2 } else { 7 } {
         without.push(p99(&write(&instance).await?));
         server.api.call("EnableEtcdArchive", &about).await?;
-        let timeline = until_every("archiving", POLL_EVERY, async || {
+        let timeline = until_every(POLL_EVERY, "archiving", async || {
             let archive = server.api.call("DescribeEtcdArchive", &about).await?;
             Ok(archive["Timeline"].as_str().filter(|_| archive["State"] == "archiving").map(str::to_owned))
         })
@@ -65,7 +67,7 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         memory.push(processes::resident(pid)?.all);
         with.push(p99(&puts));
         server.api.call("DisableEtcdArchive", &about).await?;
-        until_every("the archiver's exit", POLL_EVERY, async || Ok(archiver().is_none().then_some(()))).await?;
+        until_every(POLL_EVERY, "the archiver's exit", async || Ok(archiver().is_none().then_some(()))).await?;
         losses.extend(exposure(&server.data().join(format!("backups/archive/{}/{timeline}/log", instance.id)), &puts)?);
         bench.say(&format!("archiver: p99 {:.2} ms with, {:.2} ms without", with[round], without[round]));
     }
@@ -83,7 +85,11 @@ pub async fn measure(bench: &mut Bench) -> Result<Section> {
         Row::new("CPU time of the archiver in a round", format!("{own:.2} s"))
             .against(format!("three members {etcd:.2} s"))
             .ratio_to_hold(own / etcd, Target::AtMost(0.1)),
-        Row::new("resident memory of the archiver", format!("{peak:.1} MiB")).figure_to_hold(peak, "MiB", Target::AtMost(32.0)),
+        Row::new("resident memory of the archiver", format!("{peak:.1} MiB")).figure_to_hold(
+            peak,
+            "MiB",
+            Target::AtMost(32.0),
+        ),
     ]);
     section.sample("put_p99_ms_with_archive", &with);
     section.sample("put_p99_ms_without_archive", &without);
@@ -111,7 +117,11 @@ async fn write(instance: &Instance) -> Result<Vec<Put>> {
                 let (value, sent) = (rand::random::<[u8; VALUE_BYTES]>(), Instant::now());
                 let response = client.put(format!("archived/{ordinal}"), value, None).await?;
                 let revision = response.header().context("a response has no header")?.revision();
-                puts.push(Put { revision, acknowledged: SystemTime::now(), microseconds: microseconds(sent.elapsed()) });
+                puts.push(Put {
+                    revision,
+                    acknowledged: SystemTime::now(),
+                    microseconds: microseconds(sent.elapsed()),
+                });
             }
             anyhow::Ok(puts)
         });

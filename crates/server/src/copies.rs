@@ -268,6 +268,10 @@ async fn digests(store: &dyn Store) -> Result<Digests> {
         entry.lease.is_none() && ![guard::MARK, generation::KEY].contains(&entry.key.as_str())
     };
     for entry in all.entries.iter().filter(is_record) {
+        // A recovered store needs an archive's location. A listing gives the rest of its record.
+        if let Some(timeline) = cetcd_archive::record::timeline_in(entry) {
+            timeline.hash(&mut major);
+        }
         let is_minor = MINOR.iter().any(|prefix| entry.key.starts_with(prefix));
         (&entry.key, entry.mod_revision).hash(if is_minor { &mut minor } else { &mut major });
     }

@@ -90,8 +90,11 @@ impl Keeper {
         let days = instance.spec.meta.archive_days.unwrap_or_default();
         archives.update(&self.id, |record| record.retention_days = days).await?;
         let status = archives.view.status(&self.id).unwrap_or_default();
-        if is_settled(&status) {
-            self.choose_timeline(&instance, &status).await?;
+        // A recovered store gives up its timeline at once, because the old host may still be writing it.
+        let (before, incarnation) = (self.record().await?, migrate::incarnation(archives.store.as_ref()).await?);
+        let is_own = before.current.is_some() && before.incarnation == incarnation;
+        if is_settled(&status) || (!is_own && status.cluster_id.is_some() && status.observed_generation > 0) {
+            self.choose_timeline(&instance, &status, &before, incarnation).await?;
         }
         if self.record().await?.locations.is_empty() {
             return Ok(Next::After(EVERY));
@@ -138,11 +141,16 @@ impl Keeper {
     }
 
     /// Starts a timeline unless the current one is this service's, of this cluster and in the configured location.
-    async fn choose_timeline(&self, instance: &Instance, status: &Status) -> Result<()> {
-        let (archives, id, before) = (&self.archives, &self.id, self.record().await?);
+    async fn choose_timeline(
+        &self,
+        instance: &Instance,
+        status: &Status,
+        before: &ArchiveRecord,
+        incarnation: u64,
+    ) -> Result<()> {
+        let (archives, id) = (&self.archives, &self.id);
         let bucket = bucket_for_requests(instance, &archives.view.policies_of(id));
         let place = Place { name: archives.backups.configured(bucket.as_deref())?, bucket };
-        let incarnation = migrate::incarnation(archives.store.as_ref()).await?;
         let timeline = before.current.as_ref().map(|current| current.timeline.clone());
         let forked =
             timeline.filter(|own| before.follows(status) && (before.shipped.diverged || before.forked.contains(own)));
@@ -183,7 +191,7 @@ impl Keeper {
     async fn scan_if_outdated(&mut self) -> Result<()> {
         let record = self.record().await?;
         let reached = record.scan.stored + 1..=record.shipped.stored.index;
-        let has_reached_base = record.open_span().is_some_and(|span| reached.contains(&span.from.index));
+        let has_reached_base = record.open_span().is_some_and(|span| reached.contains(&span.from.index.max(1)));
         let state = Some((record.current.map(|current| current.timeline), record.shipped.resumed_at));
         if self.scanned != state || has_reached_base {
             self.archives.scan(&self.id).await?;
