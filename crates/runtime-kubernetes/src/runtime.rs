@@ -36,6 +36,8 @@ const AGAIN: Duration = Duration::from_secs(3);
 const EXPAND_AGAIN: Duration = Duration::from_secs(30);
 /// Before members are spread again, after Kubernetes refused the trial pod.
 const SPREAD_AGAIN: Duration = Duration::from_secs(600);
+/// How long a kubelet is given to report that it cannot resize a pod. The member may be back sooner.
+const RESIZE_VERDICT: Duration = Duration::from_secs(4);
 /// After so many applies in a row, something else is changing the object back.
 const FUTILE_APPLIES: u32 = 3;
 /// Between two questions to a pod that starts.
@@ -57,6 +59,8 @@ pub struct Memory {
     agents: BTreeMap<String, (IpAddr, Arc<Remote>)>,
     /// When each change was last made, and what became of it.
     tried: BTreeMap<String, (Instant, Option<Error>)>,
+    /// The member whose pod was last resized, and when.
+    resized: Option<(u32, Instant)>,
     /// How often each object that still differs was applied.
     applied: BTreeMap<String, u32>,
     /// When Kubernetes last refused the trial pod for spreading members.
@@ -211,6 +215,7 @@ impl Runtime {
                     tracing::info!(instance = %self.id, %error, "recreating the pod with its new resources");
                     return cluster.delete(object, false).await;
                 }
+                self.memory().resized = object.ordinal().map(|ordinal| (ordinal, Instant::now()));
                 cluster
                     .patch_metadata(
                         object,
@@ -324,6 +329,7 @@ impl Objects for Runtime {
         if let Some((error, member)) = memory.refusal(&planned) {
             (pods.trouble, pods.refused_member) = (Some(error.to_string()), member);
         }
+        pods.unresized = memory.resized.filter(|(_, at)| at.elapsed() < RESIZE_VERDICT).map(|(ordinal, _)| ordinal);
         manifests.check_resources(layout, &heard, &mut pods);
         if let Some((change, _)) = memory.applied.iter().find(|(_, times)| **times >= FUTILE_APPLIES) {
             pods.trouble.get_or_insert(format!(
