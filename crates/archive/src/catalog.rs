@@ -172,6 +172,13 @@ impl Timeline {
         self.bases.iter().rfind(|base| is_covered && base.index <= index)
     }
 
+    /// The etcd version of the base at `index`, or else of the segment with that entry.
+    pub fn version_at(&self, index: u64) -> Option<&EtcdVersion> {
+        let base = self.bases.iter().rfind(|base| base.index == index).map(|base| &base.manifest.about.etcd_version);
+        let segment = self.segments.iter().find(|segment| (segment.first..=segment.last).contains(&index));
+        base.or(segment.map(|segment| &segment.version))
+    }
+
     pub(crate) fn objects(&self) -> impl Iterator<Item = &Object> {
         let bases = self.bases.iter().flat_map(|base| &base.objects);
         let segments = self.segments.iter().map(|segment| &segment.object);

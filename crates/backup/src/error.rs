@@ -122,13 +122,8 @@ pub enum Error {
         reason: String,
     },
     /// Replaying archived entries did not give the data that the cluster had.
-    #[error("cannot replay the archive with etcd {version}: {reason}. Choose another moment, or restore a snapshot")]
-    Replay {
-        /// The version that replayed them.
-        version: EtcdVersion,
-        /// What went wrong.
-        reason: String,
-    },
+    #[error("{0}. Choose another moment, or restore a snapshot")]
+    Replay(String),
     /// The operating system refused.
     #[error("cannot {doing}: {source}")]
     Io {

@@ -37,6 +37,7 @@ mod kv;
 mod login;
 mod members;
 mod migrate;
+mod moment;
 mod names;
 mod offers;
 mod operate;

@@ -37,6 +37,7 @@ const ARGUMENTS: &[(&str, &[&str])] = &[
     ("ResourceId", &["resource"]),
     ("RoleArn", &["arn"]),
     ("RoleName", &["name", "role"]),
+    ("PointInTime.Time", &["at"]),
     ("RoleSessionName", &["session"]),
     ("Rows", &["top"]),
     ("Seconds", &["time", "since"]),

@@ -167,7 +167,8 @@ impl Situation<'_> {
         // The owner has already chosen a snapshot, which need not be the newest.
         let waiting = status.restore_under_way(instance).filter(|_| awaits_backup(instance, status));
         let chosen = waiting.map(|restore| &restore.snapshot).filter(|name| snapshots.contains(&name.as_str()));
-        if snapshots.is_empty() {
+        let may_have_archive = instance.spec.meta.archive_days.is_some() && status.cluster_id.is_some();
+        if snapshots.is_empty() && !may_have_archive {
             NextStep::Delete
         } else if chosen.is_some() || would_back_up(instance, status) {
             NextStep::RestoreWithoutBackup { snapshot: chosen.cloned() }
@@ -307,8 +308,8 @@ impl NextStep {
                 "没有成员能够提供实例的数据，因此无法在恢复快照之前备份。若成员无法恢复运行，请执行 COMMAND 跳过备份直接恢复。该快照之后的写入将会丢失。",
             ],
             Self::Restore => [
-                "No member can serve the instance's data. Run COMMAND to restore the newest good snapshot. Writes made after that snapshot are lost.",
-                "没有成员能够提供实例的数据。请执行 COMMAND 恢复最新的可用快照。该快照之后的写入将会丢失。",
+                "No member can serve the instance's data. Run COMMAND to restore the newest good snapshot, or the archive if it is newer. Later writes are lost.",
+                "没有成员能够提供实例的数据。请执行 COMMAND 恢复最新的可用快照；若归档更新，则恢复归档。此后的写入将会丢失。",
             ],
             Self::Unprotect => [
                 "The instance cannot run and has no usable snapshot. If you cannot fix the cause, turn off deletion protection with COMMAND, then delete the instance.",

@@ -165,7 +165,8 @@ impl Client {
         let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
         let request = api::RestoreEtcdSnapshotRequest {
             instance_id,
-            snapshot_name,
+            snapshot_name: Some(snapshot_name),
+            point_in_time: None,
             new_instance: None,
             skip_backup: Some(true),
             root_password: None,
@@ -338,7 +339,7 @@ impl Client {
                 self.send::<api::AbortEtcdMigration>(api::AbortEtcdMigrationRequest { instance_id, force }).await
             }
             Change::Recover => {
-                let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false) };
+                let request = api::RecoverEtcdInstanceRequest { instance_id, dry_run: Some(false), skip_archive: None };
                 self.send::<api::RecoverEtcdInstance>(request).await
             }
             Change::Protect(true) => {
@@ -388,7 +389,8 @@ impl Client {
         let (instance_id, snapshot_name) = (id.to_string(), name.to_owned());
         let request = api::RestoreEtcdSnapshotRequest {
             instance_id,
-            snapshot_name,
+            snapshot_name: Some(snapshot_name),
+            point_in_time: None,
             new_instance,
             skip_backup: None,
             root_password: None,

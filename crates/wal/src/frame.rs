@@ -144,6 +144,11 @@ impl<W: Write> Writer<W> {
         self.frame(kind, &data)
     }
 
+    /// The sink, for draining a buffer.
+    pub fn get_mut(&mut self) -> &mut W {
+        &mut self.sink
+    }
+
     /// Returns the sink without flushing it.
     pub fn into_inner(self) -> W {
         self.sink

@@ -241,7 +241,7 @@ action! {
 action! {
     /// Recovers an instance that has lost quorum by restarting the cluster from the surviving member with the newest
     /// data. Writes acknowledged after that member's CompleteUntil time may be lost. The data of all other members is
-    /// quarantined.
+    /// quarantined. If the instance's archive has newer writes than that member, the archive is restored in place instead.
     changes RecoverEtcdInstance in "etcd" {
         access: Destroy on Instance("InstanceId"),
         // Before the finish of a migration, this could cost the source its quorum or split the cluster in two.
@@ -256,6 +256,8 @@ action! {
             "InstanceId" instance_id: String => example("etcd-abcd1234");
             /// Returns the recovery plan without changing anything.
             "DryRun" dry_run: Option<bool> => example("true");
+            /// Recovers from the surviving member even if the archive is newer or cannot be read.
+            "SkipArchive" skip_archive: Option<bool> => example("false");
         }
         response: RecoverEtcdInstanceResponse {
             /// Whether the instance has lost quorum and has a surviving member to recover from.
@@ -265,8 +267,10 @@ action! {
             "Reason" reason: String => example("writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable");
             /// The surviving members.
             "Survivors" survivors: Option<Vec<EtcdSurvivor>>;
+            /// Set if the recovery restores the archive, which has the writes up to this time. No survivor is chosen then.
+            "ArchiveUntil" archive_until: Option<String> => example("2026-11-23T10:00:06Z");
         }
         example_request: r#"{"InstanceId":"etcd-abcd1234","DryRun":true}"#,
-        example_response: r#"{"Response":{"Recoverable":true,"Reason":"writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
+        example_response: r#"{"Response":{"Recoverable":true,"Reason":"writes have failed since 2026-11-23T10:00:07Z, with 1 of 3 voting members reachable","Survivors":[{"Member":"etcd-abcd1234-etcd-0","LogIndex":1042,"Revision":980,"CompleteUntil":"2026-11-23T10:00:00Z","Chosen":true}],"ArchiveUntil":null,"RequestId":"51abd77d-f503-41e7-ab28-010083e02a78"}}"#,
     }
 }

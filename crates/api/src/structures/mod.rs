@@ -23,7 +23,9 @@ mod snapshot;
 mod task;
 
 pub use archive::EtcdArchiveSpan;
-pub use backup::{EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdRestoreTarget, EtcdRestoreTransfer};
+pub use backup::{
+    EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdPointInTime, EtcdRestoreTarget, EtcdRestoreTransfer,
+};
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
 pub use ca::{EtcdCa, EtcdCaInput};
 pub use clients::EtcdClient;

@@ -55,7 +55,7 @@ impl Member<'_> {
         while left > 0 {
             let (rest, entries) = self.on_files(move |_| next_round(log, left)).await?;
             if entries.is_empty() {
-                return Err(self.failed(format!("the last {left} entries did not arrive")));
+                return Err(Error::Replay(format!("the last {left} entries did not arrive")));
             }
             (log, left) = (rest, left - entries.len() as u64);
             self.apply(entries).await?;
@@ -64,7 +64,7 @@ impl Member<'_> {
         if !self.job.expected.contains(&state.revision) {
             let (found, least, most) = (state.revision, self.job.expected.start(), self.job.expected.end());
             let recorded = if least == most { least.to_string() } else { format!("{least} to {most}") };
-            return Err(self.failed(format!("the result has revision {found}, but the cluster had {recorded}")));
+            return Err(Error::Replay(format!("the result has revision {found}, but the cluster had {recorded}")));
         }
         while let Some(target) = self.job.until_revision.filter(|target| state.revision < *target) {
             let (rest, entries) = self.on_files(move |_| next_round(log, u64::MAX)).await?;
@@ -137,11 +137,11 @@ impl Member<'_> {
         let poll = |data: &Path| require_room(data, 0).map(|()| replay::is_finished(data).unwrap_or(false));
         while !self.on_files(poll).await? {
             if started.elapsed() > ROUND_TIMEOUT {
-                return Err(self.failed(format!("it took longer than {} s", ROUND_TIMEOUT.as_secs())));
+                return Err(Error::Replay(format!("it took longer than {} s", ROUND_TIMEOUT.as_secs())));
             }
             if let Ok(status) = tokio::time::timeout(POLL_EVERY, child.wait()).await {
                 let (status, last) = (status.map_err(running())?, self.on_files(last_error).await?);
-                return Err(killed(program, status).unwrap_or_else(|| self.failed(format!("{status}: {last}"))));
+                return Err(killed(program, status).unwrap_or_else(|| Error::Replay(format!("{status}: {last}"))));
             }
         }
         child.kill().await.map_err(running())?;
@@ -155,10 +155,6 @@ impl Member<'_> {
         let data = self.data.to_owned();
         let done = tokio::task::spawn_blocking(move || work(&data)).await;
         done.map_err(io::Error::from).flatten().map_err(Error::io("replay the archive"))
-    }
-
-    fn failed(&self, reason: String) -> Error {
-        Error::Replay { version: self.job.version.clone(), reason }
     }
 }
 

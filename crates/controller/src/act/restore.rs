@@ -166,15 +166,16 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
     release_replaced(world, subject).await?;
     let is_there = |known: &Snapshot| known.state == SnapshotState::Done && !known.deleting;
     let known = recorded(world, restore).await?.filter(|known| is_there(&known.value));
-    let Some(Record { value: mut snapshot, revision }) = known else {
+    // The snapshot of a moment is built by the next step.
+    if known.is_none() && restore.moment.is_none() {
         let reason = format!("the snapshot {} of {} was deleted", restore.snapshot, restore.source);
         return refuse(world, subject, restore, &BackupError { reason, cause: Cause::Missing }).await;
-    };
+    }
     let id = &subject.instance.value.id;
     let mut status = subject.status.value.clone();
     let restoring = Restoring {
         id: restore.id.clone(),
-        snapshot: Some(Box::new(snapshot.clone())),
+        snapshot: known.as_ref().map(|known| Box::new(known.value.clone())),
         above: highest_seen(world, subject, restore).await?,
         raft_index: Restoring::first_raft_index(world.clock.now(), highest_raft_index(world, subject).await),
         // A new one, so that members of the old cluster and of the new never take each other for their own.
@@ -185,12 +186,37 @@ pub(super) async fn begin(world: &World, subject: &Subject<'_>) -> Result<()> {
         again: None,
     };
     status.restore = RestoreState::UnderWay(superseding::continuing(subject, restoring, world.clock.now()));
-    snapshot.hold_for(&restore.id, world.clock.now());
-    let txn = Txn::new()
+    write_holding(world, subject, &status, known).await
+}
+
+/// Records the snapshot that was built for the restore, and keeps it from being removed.
+pub(super) async fn note_rebuilt(
+    world: &World,
+    subject: &Subject<'_>,
+    status: &Status,
+    built: &Snapshot,
+) -> Result<()> {
+    // A scan of the storage may have registered it already.
+    let known = recorded(world, wanted(subject)?).await?;
+    write_holding(world, subject, status, known.or_else(|| Some(Record { value: built.clone(), revision: 0 }))).await
+}
+
+async fn write_holding(
+    world: &World,
+    subject: &Subject<'_>,
+    status: &Status,
+    held: Option<Record<Snapshot>>,
+) -> Result<()> {
+    let (id, restore) = (&subject.instance.value.id, wanted(subject)?);
+    let mut txn = Txn::new()
         .when(Compare::mod_revision(records::status_key(id), subject.status.revision))
-        .when(Compare::mod_revision(records::snapshot_key(&restore.source, &restore.snapshot), revision))
-        .then(records::put_status(id, &status))
-        .then(records::put_snapshot(&snapshot));
+        .then(records::put_status(id, status));
+    if let Some(Record { value: mut snapshot, revision }) = held {
+        snapshot.hold_for(&restore.id, world.clock.now());
+        txn = txn
+            .when(Compare::mod_revision(records::snapshot_key(&restore.source, &restore.snapshot), revision))
+            .then(records::put_snapshot(&snapshot));
+    }
     settled(world.store.txn(txn).await?.succeeded, "the status")
 }
 

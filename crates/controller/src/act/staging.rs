@@ -3,7 +3,7 @@
 use cetcd_backup::restore::DEFAULT_BUMP;
 use cetcd_core::{
     Status,
-    backup::Origin,
+    backup::{Origin, Snapshot},
     clock::is_over,
     observed::{ObservedMember, Process},
     plan::restore::is_first_import,
@@ -20,7 +20,8 @@ use super::{
     maintenance::snapshot_for_change,
     required,
     restore::{
-        beginning, begun, discard_import, highest_raft_index, highest_seen, refuse, release_replaced, snapshot, wanted,
+        beginning, begun, discard_import, highest_raft_index, highest_seen, note_rebuilt, refuse, release_replaced,
+        snapshot, wanted,
     },
     settled, write_status,
 };
@@ -42,12 +43,18 @@ const LEAD: u64 = DEFAULT_BUMP / 2;
 /// A finished step of the preparation.
 pub(crate) enum Done {
     Fetched,
+    Rebuilt(Box<Snapshot>),
     BackedUp,
     Staged { founders: Vec<Founder>, ordinals: Vec<u32> },
 }
 
 pub(super) async fn fetch(world: &World, subject: &Subject<'_>) -> Result<Done> {
-    world.backups.fetch(&snapshot(world, subject).await?, &wanted(subject)?.id).await?;
+    let restore = wanted(subject)?;
+    if let (Some(moment), None) = (&restore.moment, &begun(subject)?.snapshot) {
+        let built = world.backups.rebuild(&subject.instance.value, restore, moment, world.software.as_ref()).await?;
+        return Ok(Done::Rebuilt(Box::new(built)));
+    }
+    world.backups.fetch(&snapshot(world, subject).await?, &restore.id).await?;
     Ok(Done::Fetched)
 }
 
@@ -94,6 +101,7 @@ pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Do
     let status = changed(subject, |begun| {
         match done {
             Done::Fetched => begun.preparation.fetched = true,
+            Done::Rebuilt(built) => (begun.snapshot, begun.preparation.fetched) = (Some(built.clone()), true),
             Done::BackedUp => begun.preparation.backed_up = true,
             Done::Staged { founders, ordinals } => {
                 begun.preparation.staged = [begun.staged_for(founders), ordinals].concat();
@@ -102,7 +110,10 @@ pub(super) async fn note_success(world: &World, subject: &Subject<'_>, done: &Do
         }
         (begun.preparation.failures, begun.preparation.failing_since) = (0, None);
     })?;
-    write_status(world, subject, &status).await
+    match done {
+        Done::Rebuilt(built) => note_rebuilt(world, subject, &status, built).await,
+        _ => write_status(world, subject, &status).await,
+    }
 }
 
 /// Records a failed download or staging. Fails the restore if retrying will not help and no data has been replaced.

@@ -110,6 +110,8 @@ pub(super) fn begin(inputs: &Inputs<'_>) -> Option<Plan> {
     let choice = loss.choice()?;
     let waited = match loss.unresponsive.len() {
         _ if loss.costs_nothing() && !asked => STRANGER_GRACE,
+        // Gives the service time to request a restore instead, if the archive is newer than the survivors.
+        0 if !asked && inputs.instance.spec.meta.archive_days.is_some() => TIMEOUT,
         0 => GRACE,
         _ => TIMEOUT,
     };

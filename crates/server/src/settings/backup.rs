@@ -34,6 +34,8 @@ pub struct Backup {
     pub archive_interval_ms: u64,
     /// The most disk space that an archiver uses while storage is unavailable.
     pub archive_spool_mib: u64,
+    /// The longest time between two restore tests of an archive.
+    pub archive_test_seconds: u64,
 }
 
 impl Default for Backup {
@@ -47,6 +49,7 @@ impl Default for Backup {
             archive: false,
             archive_interval_ms: 750,
             archive_spool_mib: 256,
+            archive_test_seconds: 86_400,
         }
     }
 }
@@ -60,6 +63,8 @@ impl Backup {
             "`backup.archive_interval_ms` must be 100 to 60000 (got {interval})"
         );
         ensure!((1..=65_536).contains(&spool), "`backup.archive_spool_mib` must be 1 to 65536 (got {spool})");
+        let test = self.archive_test_seconds;
+        ensure!((1..=2_592_000).contains(&test), "`backup.archive_test_seconds` must be 1 to 2592000 (got {test})");
         Ok(())
     }
 

@@ -187,7 +187,7 @@ async fn restore_can_be_cancelled_until_it_is_committed() {
     bench.set_status(&id, &status).await;
     super::snapshots::taken(&bench, &id, "s").await;
     let (instance_id, snapshot_name) = (id.to_string(), "s".to_owned());
-    let request = RestoreEtcdSnapshotRequest { instance_id, snapshot_name, ..Default::default() };
+    let request = RestoreEtcdSnapshotRequest { instance_id, snapshot_name: Some(snapshot_name), ..Default::default() };
     bench.ask::<RestoreEtcdSnapshot>(request).await.unwrap();
     let (task, restore) = (open_task(&bench, &id), bench.instance(&id).await.spec.requests.restore.unwrap());
     let begun = |committed| {

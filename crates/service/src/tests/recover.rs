@@ -13,7 +13,7 @@ use cetcd_core::{
 use super::*;
 
 fn recover(id: &InstanceId, dry_run: bool) -> RecoverEtcdInstanceRequest {
-    RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(dry_run) }
+    RecoverEtcdInstanceRequest { instance_id: id.to_string(), dry_run: Some(dry_run), skip_archive: None }
 }
 
 fn survivor(ordinal: u32, index: u64) -> Survivor {

@@ -253,7 +253,7 @@ fn restore_of(id: &InstanceId) -> RestoreEtcdSnapshotRequest {
     };
     RestoreEtcdSnapshotRequest {
         instance_id: id.to_string(),
-        snapshot_name: "s".to_owned(),
+        snapshot_name: Some("s".to_owned()),
         new_instance: Some(target),
         ..Default::default()
     }

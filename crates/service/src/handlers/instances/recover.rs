@@ -1,5 +1,7 @@
 //! RecoverEtcdInstance: asks for a cluster without a quorum to go on with the best of its survivors.
 
+mod archive;
+
 use cetcd_api::{
     Code, Error,
     actions::{RecoverEtcdInstance, RecoverEtcdInstanceRequest, RecoverEtcdInstanceResponse},
@@ -28,6 +30,11 @@ impl Handler<RecoverEtcdInstance> for Service {
         context: &Context,
         request: RecoverEtcdInstanceRequest,
     ) -> Result<RecoverEtcdInstanceResponse, Error> {
+        if request.skip_archive != Some(true)
+            && let Some(response) = Box::pin(self.recover_from_archive(context, &request)).await?
+        {
+            return Ok(response);
+        }
         if request.dry_run == Some(true) {
             let instance = self.visible(context, &request.instance_id)?;
             let status = self.view.status(&instance.id);
@@ -85,7 +92,12 @@ fn shown(context: &Context, instance: &Instance, status: Option<&Status>) -> Rec
         complete_until: survivor.complete_until.map(time),
         chosen: chosen == Some(survivor.ordinal),
     };
-    RecoverEtcdInstanceResponse { recoverable, reason, survivors: Some(survivors.iter().map(survivor).collect()) }
+    RecoverEtcdInstanceResponse {
+        recoverable,
+        reason,
+        survivors: Some(survivors.iter().map(survivor).collect()),
+        archive_until: None,
+    }
 }
 
 /// What is lost, and what a recovery would keep.
