@@ -23,6 +23,7 @@ mod load;
 mod machine;
 mod memory;
 mod processes;
+mod replay;
 mod report;
 mod scale;
 mod server;
@@ -113,6 +114,7 @@ enum Part {
     Memory,
     Backup,
     Archiver,
+    Replay,
     Defrag,
     Import,
     Analyze,
@@ -129,6 +131,7 @@ impl Part {
             Self::Memory => "memory",
             Self::Backup => "backup",
             Self::Archiver => "archiver",
+            Self::Replay => "replay",
             Self::Defrag => "defrag",
             Self::Import => "import",
             Self::Analyze => "analyze",
@@ -145,6 +148,7 @@ impl Part {
             Self::Memory => memory::measure(bench).await,
             Self::Backup => backup::measure(bench).await,
             Self::Archiver => archiver::measure(bench).await,
+            Self::Replay => replay::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
             Self::Import => import::measure(bench).await,
             Self::Analyze => analyze::measure(bench).await,
