@@ -114,7 +114,13 @@ pub fn describe(
             } else {
                 "If the cluster still has data, that is backed up first."
             };
-            let source = format!("the snapshot {}", backups.dated(&snapshot));
+            let source = match parameters.get("PointInTime").and_then(Value::as_object) {
+                Some(point) => {
+                    let parts: Vec<_> = point.iter().map(|(name, value)| format!("{name}: {}", text(value))).collect();
+                    format!("a moment of its archive ({})", one_line(&parts.join(", ")))
+                }
+                None => format!("the snapshot {}", backups.dated(&snapshot)),
+            };
             format!(
                 "This replaces all keys of {subject} with {source}. Later writes are lost, and clients are \
                  disconnected during the restore. {safety}"
