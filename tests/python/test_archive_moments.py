@@ -9,11 +9,11 @@ from support.command import cetcd
 from support.etcd import Client, _field, _int_field
 from support.members import client_url, member_processes
 from support.moments import Archived, call, state
-from support.server import newest_of_each_line
+from support.server import needs_own_members, newest_of_each_line
 from support.waiting import until
 
 TARGETS = int(os.environ.get("CETCD_TEST_MOMENTS", "20"))
-pytestmark = [pytest.mark.variant, pytest.mark.timeout(600 + 30 * TARGETS)]
+pytestmark = [needs_own_members, pytest.mark.variant, pytest.mark.timeout(600 + 30 * TARGETS)]
 
 
 class Recorder:

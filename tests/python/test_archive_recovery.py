@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import signal
 from concurrent.futures import ThreadPoolExecutor
 
@@ -67,7 +68,8 @@ def test_all_disks_lost_under_writes_gives_an_exact_prefix(own_server, line, tmp
         writer.result()
     for member in members:
         wipe(member)
-    SPOOL
+    (spool,) = own_server.data_dir.rglob("spool")
+    shutil.rmtree(spool)
 
     own_server.start()
     until("the loss is confirmed", lambda: subject.api.extension("DescribeEtcdHealth", {"InstanceId": subject.id})["DataLost"], 60)

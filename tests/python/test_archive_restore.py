@@ -1,9 +1,9 @@
 """Restoring a moment of the archive: targets, refusals, repeated attempts, the replay's limits and the daily test."""
 
+import os
 import re
 import shutil
 import signal
-import os
 import struct
 import time
 from pathlib import Path
@@ -18,7 +18,7 @@ from support.moments import Archived, call, now, state
 from support.server import NO_RATE_LIMIT, VERSIONS, Server, needs_own_members, newest_of_each_line
 from support.waiting import until
 
-pytestmark = pytest.mark.timeout(400)
+pytestmark = [needs_own_members, pytest.mark.timeout(400)]
 MB = 1_000_000
 
 
@@ -90,7 +90,6 @@ def test_replay_handles_large_requests_alarms_and_fragmentation(own_server, vers
 
 
 @pytest.mark.variant
-@needs_own_members
 def test_small_disk_fails_the_replay_and_changes_nothing(version, tmp_path):
     with server_with_mount("2g", "backup-work", NO_RATE_LIMIT) as (server, work):
         subject = Archived(server, version, tmp_path)
@@ -106,7 +105,6 @@ def test_small_disk_fails_the_replay_and_changes_nothing(version, tmp_path):
 
 
 @pytest.mark.variant
-@needs_own_members
 def test_torn_wal_record_is_not_archived(own_server, version, tmp_path):
     subject = Archived(own_server, version, tmp_path)
     subject.put("key", "before")
@@ -127,7 +125,6 @@ def test_torn_wal_record_is_not_archived(own_server, version, tmp_path):
 
 
 @pytest.mark.variant
-@needs_own_members
 def test_time_that_the_archiver_missed_names_its_neighbours(own_server, version, tmp_path):
     subject = Archived(own_server, version, tmp_path)
     subject.put("key", "observed")
@@ -147,12 +144,13 @@ def test_time_that_the_archiver_missed_names_its_neighbours(own_server, version,
 
 
 @pytest.mark.variant
-@needs_own_members
 def test_missing_patch_version_is_named(tmp_path):
     versions = tmp_path / "versions"
     for version in ("v3.5.16", "v3.5.30"):
         shutil.copytree(VERSIONS / version, versions / version, copy_function=os.symlink)
-    with Server({**NO_RATE_LIMIT, "CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_ETCD_DOWNLOAD": "false", "CETCD_ETCD_SEARCH_PATH": "false"}) as server:
+    with Server(
+        {**NO_RATE_LIMIT, "CETCD_ETCD_VERSIONS_DIR": str(versions), "CETCD_ETCD_DOWNLOAD": "false", "CETCD_ETCD_SEARCH_PATH": "false"}
+    ) as server:
         subject = Archived(server.start(), "v3.5.16", tmp_path)
         revision = subject.put("key", "before")
         subject.put("key", "after")

@@ -23,7 +23,9 @@ def enable(server, instance):
 
 def archived(server, instance, revision):
     """Waits until the revision is in storage."""
-    return wait(server, instance, f"{revision} is archived", lambda found: found["State"] == "archiving" and found["LatestRevision"] >= revision)
+    return wait(
+        server, instance, f"{revision} is archived", lambda found: found["State"] == "archiving" and found["LatestRevision"] >= revision
+    )
 
 
 def verify(server, instance):

@@ -164,7 +164,7 @@ pub fn creation(
     };
     Ok(Request::new(&RestoreEtcdSnapshotRequest {
         instance_id: instance_id.clone(),
-        snapshot_name: snapshot.clone(),
+        snapshot_name: Some(snapshot.clone()),
         new_instance: Some(target),
         ..Default::default()
     }))
