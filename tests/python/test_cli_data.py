@@ -58,7 +58,9 @@ def test_prefix_covers_all_pages_and_no_neighbour(server, etcd):
 
 
 def test_env_points_etcdctl_at_the_instance_and_ctl_still_works(shell):
-    assert shell('eval "$(cetcd env data)"; etcdctl put /env yes; cetcd ctl data -- get /env').split() == [b"OK", b"/env", b"yes"]
+    # Without the variable, etcdctl would write to its default address.
+    setup = 'unset ETCDCTL_ENDPOINTS; eval "$(cetcd env data)"; test -n "$ETCDCTL_ENDPOINTS"'
+    assert shell(f"{setup}; etcdctl put /env yes; cetcd ctl data -- get /env").split() == [b"OK", b"/env", b"yes"]
 
 
 def test_saved_credentials_work_after_they_are_moved(server, shell):

@@ -29,9 +29,9 @@ ABOUT_AN_INSTANCE = {
     "disarm orders CORRUPT": "CORRUPT alarm",
     "release orders --write released": "no longer repairs",
     "kv del orders / --prefix": "deletes 1 key with",
-    'api call RecoverEtcdInstance {"InstanceId":"orders"}': "one surviving member",
-    'api call FinishEtcdMigration {"InstanceId":"orders"}': "removes the source's members",
-    'api call AbortEtcdMigration {"InstanceId":"orders"}': "deletes the hosted members",
+    'api call RecoverEtcdInstance --json {"InstanceId":"orders"}': "one surviving member",
+    'api call FinishEtcdMigration --json {"InstanceId":"orders"}': "removes the source's members",
+    'api call AbortEtcdMigration --json {"InstanceId":"orders"}': "deletes the hosted members",
 }
 OTHERS = {
     "snapshot delete orders first": "no other backup",
@@ -40,8 +40,8 @@ OTHERS = {
     "access user delete ann": "key pairs stop working",
     "access key delete ann AKIDexample": "key pair AKIDexample",
     "access role delete ci": "sessions lose all access",
-    'api call DeleteGroup {"GroupId":1}': "policies no longer apply",
-    'api call DeletePolicy {"PolicyId":[1]}': "no longer allows or denies",
+    'api call DeleteGroup --json {"GroupId":1}': "policies no longer apply",
+    'api call DeletePolicy --json {"PolicyId":[1]}': "no longer allows or denies",
 }
 
 
@@ -93,7 +93,7 @@ def test_deletion_takes_a_final_snapshot_by_default(server, version):
 
 def test_final_snapshot_is_refused_if_it_would_not_protect(server, orders):
     old = json.dumps({"InstanceId": orders, "FinalSnapshotName": "first"})
-    assert "ResourceExistAlready" in cetcd(server, "api", "call", "DeleteEtcdInstance", old, code=3)
+    assert "ResourceExistAlready" in cetcd(server, "api", "call", "DeleteEtcdInstance", "--json", old, code=3)
     cetcd(server, "delete", orders, "--final-snapshot", "--dry-run")
     cetcd(server, "protect", orders)
     assert "cetcd protect" in on_screen(server, "delete", orders, code=3).text
@@ -136,7 +136,7 @@ def test_quorum_loss_shows_its_cause_and_one_next_step(server, version):
     for process in lost:
         wipe(process)
         os.kill(process.pid, signal.SIGKILL)
-    preview = ("api", "call", "RecoverEtcdInstance", json.dumps({"InstanceId": instance, "DryRun": True}), "-o", "json")
+    preview = ("api", "call", "RecoverEtcdInstance", "--json", json.dumps({"InstanceId": instance, "DryRun": True}), "-o", "json")
     until("a recovery is possible", lambda: cetcd(server, *preview)["Recoverable"], 90, 0.5)
     for columns in WIDTHS:
         screen = on_screen(server, "status", "down", columns=columns)
