@@ -76,6 +76,7 @@ macro_rules! for_each_action {
             DescribeEtcdEvents,
             DescribeEtcdHealth,
             DescribeEtcdHealthSummary,
+            DescribeEtcdHistory,
             DescribeEtcdInstances,
             DescribeEtcdInternet,
             DescribeEtcdKeys,

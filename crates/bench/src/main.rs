@@ -17,6 +17,7 @@ mod etcd;
 mod figures;
 mod gateway;
 mod haproxy;
+mod history;
 mod import;
 mod instance;
 mod load;
@@ -116,6 +117,7 @@ enum Part {
     Archiver,
     Replay,
     Defrag,
+    History,
     Import,
     Analyze,
 }
@@ -133,6 +135,7 @@ impl Part {
             Self::Archiver => "archiver",
             Self::Replay => "replay",
             Self::Defrag => "defrag",
+            Self::History => "history",
             Self::Import => "import",
             Self::Analyze => "analyze",
         }
@@ -150,6 +153,7 @@ impl Part {
             Self::Archiver => archiver::measure(bench).await,
             Self::Replay => replay::measure(bench).await,
             Self::Defrag => defrag::measure(bench).await,
+            Self::History => history::measure(bench).await,
             Self::Import => import::measure(bench).await,
             Self::Analyze => analyze::measure(bench).await,
         }

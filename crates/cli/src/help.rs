@@ -22,7 +22,10 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ("Get started", &["serve", "login", "create", "kv", "credentials", "console"]),
     (
         "Inspect",
-        &["status", "list", "get", "members", "top", "slow", "analyze", "alarm", "events", "logs", "tasks", "wait"],
+        &[
+            "status", "list", "get", "members", "top", "slow", "analyze", "history", "alarm", "events", "logs",
+            "tasks", "wait",
+        ],
     ),
     ("Change", &["apply", "diff", "resize", "upgrade", "settings", "cancel", "protect", "hibernate", "wake", "delete"]),
     (

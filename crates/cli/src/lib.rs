@@ -29,6 +29,7 @@ mod exit;
 mod follow;
 mod help;
 mod hibernate;
+mod history;
 mod import;
 mod instances;
 mod internet;
@@ -242,6 +243,8 @@ enum Command {
     /// Archive every write, so that any moment can be restored
     #[command(subcommand)]
     Archive(archive::Archive),
+    /// Show who wrote or deleted a key, and when
+    History(history::History),
     /// Show the slow requests that the members logged, and their clients
     Slow(slow::Slow),
     /// Change the number of members and wait until they are serving
@@ -492,6 +495,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Credentials(show) => credentials::run(&Client::open(&global)?, &show, global.output)?,
         Command::Slow(wanted) => slow::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Archive(command) => archive::run(&Client::open(&global)?, &command, global.output)?,
+        Command::History(wanted) => history::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
         Command::Kv(command) => kv::run(&Client::open(&global)?, &command, global.output)?,
         Command::Env(wanted) => env::run(&Client::open(&global)?, &wanted, global.output)?,

@@ -210,7 +210,7 @@ impl Session {
     }
 }
 
-fn found(pair: KeyValue) -> FoundKey {
+pub(crate) fn found(pair: KeyValue) -> FoundKey {
     let (version, create, modified, lease) =
         (pair.version(), pair.create_revision(), pair.mod_revision(), pair.lease());
     let (key, value) = pair.into_key_value();

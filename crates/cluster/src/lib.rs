@@ -13,6 +13,7 @@ pub mod client;
 mod dial;
 pub mod edit;
 mod error;
+pub mod events;
 pub mod external;
 pub mod external_metrics;
 mod fingerprint;

@@ -6,6 +6,7 @@ mod file;
 mod kubernetes;
 mod names;
 mod report;
+mod revisions;
 mod tally;
 #[cfg(test)]
 mod tests;
@@ -26,6 +27,7 @@ pub use self::{
     file::open,
     names::{escape, group, unescape},
     report::{Growth, Kind, Report, Row, Table},
+    revisions::{Revision, revisions},
     tally::Usage,
 };
 use cetcd_wal::proto::{Value, fields, number};

@@ -13,6 +13,7 @@ pub mod bundle;
 pub mod copies;
 pub mod disks;
 mod gate;
+mod history;
 mod hosts;
 mod imports;
 mod launcher;

@@ -158,11 +158,22 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     archives.report(&monitor, &mut registry);
     let probe = storage_probe(&base, &backups);
     let imports = imports(&base, &backups, &world.leadership)?;
+    let histories = crate::history::Histories::new(crate::history::Sources {
+        world: world.clone(),
+        view: Arc::clone(&base.view),
+        backups: Arc::clone(&backups),
+        client: Arc::clone(&base.admin),
+        sealer: base.sealer.clone(),
+        data_dir: base.dir.clone(),
+        max_bytes: u64::from(base.settings.limits.history_mib.max(16)) << 20,
+        stop: stop.clone(),
+    });
     let clients: Arc<dyn cetcd_service::EndpointClients> = Arc::clone(&hosts) as _;
     let sites: Arc<dyn cetcd_service::MemberSites> = Arc::clone(&hosts) as _;
     let for_handlers = Arc::new(ForHandlers::new(backups, Arc::clone(&archives)));
     let service = service(&base, (world.clusters(), hosts), for_handlers, &monitor, &accounts)?;
     let service = Service { sites: Some(sites), clients: Some(clients), ..service };
+    let service = Service { history: Some(Arc::new(histories.clone())), ..service };
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -239,6 +250,9 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     }
     background.spawn(imports.sweep(gateway.clone(), stop.clone()));
     background.spawn(supervisor::warn_of_kill_mode());
+    if base.settings.console.keys != Some(cetcd_service::KeyAccess::Off) {
+        background.spawn(histories.run());
+    }
     if let Some(copy) = audit_copy(&base.settings, &base.dir) {
         background.spawn(copy.run(stop.clone()));
     }
@@ -462,6 +476,7 @@ fn service(
         clients: None,
         sites: None,
         storage,
+        history: None,
         buckets: settings.backup.buckets()?,
         key_access: settings.console.key_access(&settings.offline_actions),
         audit: gateway_options(settings, &base.dir).audit,

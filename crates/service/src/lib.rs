@@ -50,6 +50,7 @@ pub use handlers::{
     },
     backups::storage::{BackupStorage, Transferred, Unlisted, Unverified},
     billing::usage::{Charging, Prices},
+    data::history::{Indexing, KeyHistory},
     data::keys::KeyAccess,
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
     instances::release::{

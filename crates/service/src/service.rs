@@ -70,6 +70,8 @@ pub struct Service {
     pub sites: Option<Arc<dyn MemberSites>>,
     /// Where backups are.
     pub storage: Arc<dyn BackupStorage>,
+    /// Knows who changed which key.
+    pub history: Option<Arc<dyn crate::KeyHistory>>,
     /// The buckets that accounts may store backups in.
     pub buckets: AllowedBuckets,
     /// What may be done with keys of instances through the API. `None` allows only root users.

@@ -8,6 +8,7 @@ mod ca;
 mod clients;
 mod etcd_users;
 mod health;
+mod history;
 mod identity;
 mod import;
 mod inspect;
@@ -34,6 +35,7 @@ pub use health::{
     EtcdActivity, EtcdCondition, EtcdEvent, EtcdHealthSummary, EtcdMetricSeries, EtcdSharedHost, EtcdSilence,
     EtcdSurvivor,
 };
+pub use history::{EtcdHistoryCoverage, EtcdKeyChange, EtcdValue};
 pub use identity::{
     AccessKey, AccessKeyDetail, AttachEntityOfPolicy, AttachPolicyInfo, AttachedPolicyOfRole, Credentials,
     GroupIdOfUidInfo, GroupInfo, GroupMemberInfo, PolicyProblem, RemainingAccess, RoleInfo, SecretIdLastUsed,

@@ -168,6 +168,7 @@ impl Bench {
             tickets: Arc::default(),
             timer: Arc::new(TokioTimer),
             storage: Arc::new(Storage { transfers: Arc::clone(&transfers), ..Storage::default() }),
+            history: None,
             buckets: crate::AllowedBuckets::default(),
             key_access: Some(KeyAccess::Write),
             audit: None,

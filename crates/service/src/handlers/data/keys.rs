@@ -186,14 +186,14 @@ fn shown(found: FoundKey, with_value: bool) -> EtcdKey {
 }
 
 /// A value as an answer in JSON can hold it.
-struct Shown {
-    text: String,
-    encoding: &'static str,
-    bytes: usize,
+pub(super) struct Shown {
+    pub text: String,
+    pub encoding: &'static str,
+    pub bytes: usize,
 }
 
 impl Shown {
-    fn of(value: &[u8]) -> Self {
+    pub fn of(value: &[u8]) -> Self {
         let cut = &value[..value.len().min(SHOWN)];
         let text = match std::str::from_utf8(cut) {
             Ok(text) => Some(text),
