@@ -66,6 +66,7 @@ macro_rules! for_each_action {
             DescribeEtcdAuditLog,
             DescribeEtcdAvailableVersions,
             DescribeEtcdBackups,
+            DescribeEtcdBusyKeys,
             DescribeEtcdCertificates,
             DescribeEtcdCharge,
             DescribeEtcdClients,

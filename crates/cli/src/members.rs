@@ -58,7 +58,7 @@ pub enum Inspect {
     },
     /// Print the logs of one member or all members
     Logs(Logs),
-    /// Show the resource usage of members, or the busiest clients
+    /// Show the resource usage of members, or the busiest clients or keys
     Top(super::top::Top),
     /// Show etcd alarms. cetcd disarms those of a hosted instance once their cause is resolved
     Alarm {

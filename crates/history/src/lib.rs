@@ -11,6 +11,7 @@
 //! Every function blocks.
 
 mod attribution;
+mod busy;
 mod effects;
 mod index;
 mod query;
@@ -19,6 +20,7 @@ mod request;
 mod tests;
 
 pub use attribution::{Attribution, Cause, Mark, Origin};
+pub use busy::{Busy, BusyQuery, Load};
 pub use effects::{Effect, Effects, KeyValue, MAX_VALUE_BYTES};
 pub use index::{Appender, Index, Part, Point};
 pub use query::{Change, Coverage, Cursor, Keys, Period, Query};

@@ -14,14 +14,14 @@ fn part(from: u32, to: u32) -> Part {
     Part { timeline: "1-a".to_owned(), from: point(from), to: point(to) }
 }
 
-pub fn open(max_bytes: u64) -> (TempDir, Index) {
+fn open(max_bytes: u64) -> (TempDir, Index) {
     let dir = tempfile::tempdir().unwrap();
     let index = Index::open(dir.path(), Sealer::new(&MasterKey::from_bytes([1; 32])), max_bytes).unwrap();
     (dir, index)
 }
 
 /// Revision `n` has the time `n`. Every seventh is a deletion.
-pub fn fill(index: &Index, count: u32, key: impl Fn(u32) -> String) {
+fn fill(index: &Index, count: u32, key: impl Fn(u32) -> String) {
     let part = part(0, count);
     index.follow(std::slice::from_ref(&part)).unwrap();
     let mut appender = index.appender(&part).unwrap();

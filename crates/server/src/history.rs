@@ -15,7 +15,7 @@ use cetcd_cluster::ClusterClient;
 use cetcd_controller::{World, backups::StoredBackups};
 use cetcd_core::InstanceId;
 use cetcd_driver::{Driver, Next, Task};
-use cetcd_history::{Change, Coverage, Index, Query};
+use cetcd_history::{Busy, BusyQuery, Change, Coverage, Index, Query};
 use cetcd_service::{Indexing, KeyHistory};
 use cetcd_store::{seal::Sealer, view::View};
 use tokio::{
@@ -175,6 +175,10 @@ impl KeyHistory for Histories {
 
     async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage> {
         self.with_index(id, Index::coverage).await
+    }
+
+    async fn busy(&self, id: &InstanceId, query: BusyQuery) -> cetcd_history::Result<Busy> {
+        self.with_index(id, move |index| index.busy(&query)).await
     }
 
     async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)> {

@@ -3,6 +3,7 @@
 mod archive;
 mod attributes;
 mod backups;
+mod busy;
 mod certificates;
 mod clients;
 mod etcd_users;
@@ -35,6 +36,7 @@ mod users;
 pub use archive::*;
 pub use attributes::*;
 pub use backups::*;
+pub use busy::*;
 pub use certificates::*;
 pub use clients::*;
 pub use etcd_users::*;

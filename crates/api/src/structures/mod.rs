@@ -4,6 +4,7 @@
 mod archive;
 mod backup;
 mod billing;
+mod busy;
 mod ca;
 mod clients;
 mod etcd_users;
@@ -28,6 +29,7 @@ pub use backup::{
     EtcdBackup, EtcdBackupPolicy, EtcdDeletedInstance, EtcdPointInTime, EtcdRestoreTarget, EtcdRestoreTransfer,
 };
 pub use billing::{ChargePrepaidConfig, EtcdUsage, InstanceConfig};
+pub use busy::EtcdWriteLoad;
 pub use ca::{EtcdCa, EtcdCaInput};
 pub use clients::EtcdClient;
 pub use etcd_users::{EtcdPermission, EtcdRole, EtcdUser};

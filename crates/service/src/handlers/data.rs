@@ -1,5 +1,6 @@
 //! Requests that reach a live cluster: its members, keys, leases, users and roles.
 
+pub(crate) mod busy;
 pub(crate) mod clusters;
 pub(crate) mod edit;
 pub(crate) mod etcd_users;

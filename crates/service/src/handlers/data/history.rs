@@ -11,7 +11,7 @@ use cetcd_api::{
 };
 use cetcd_core::InstanceId;
 use cetcd_etcd::keyspace::{escape, unescape};
-use cetcd_history::{Change, Coverage, Cursor, Keys, Period, Query};
+use cetcd_history::{Busy, BusyQuery, Change, Coverage, Cursor, Keys, Period, Query};
 use jiff::Timestamp;
 
 use super::{etcd_users::invalid, keys::Shown};
@@ -44,6 +44,9 @@ pub trait KeyHistory: Send + Sync + 'static {
 
     /// Returns the period that is indexed.
     async fn coverage(&self, id: &InstanceId) -> cetcd_history::Result<Coverage>;
+
+    /// Sums the changes of a period.
+    async fn busy(&self, id: &InstanceId, query: BusyQuery) -> cetcd_history::Result<Busy>;
 
     /// Returns one page of changes, and whether more follow.
     async fn changes(&self, id: &InstanceId, query: Query) -> cetcd_history::Result<(Vec<Change>, bool)>;
