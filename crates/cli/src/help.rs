@@ -34,7 +34,7 @@ pub const GROUPS: [(&str, &[&str]); 9] = [
     ),
     (
         "Back up and monitor",
-        &["backup", "restore", "snapshot", "archive", "backup-policy", "store", "prometheus", "silence"],
+        &["backup", "restore", "undo", "snapshot", "archive", "backup-policy", "store", "prometheus", "silence"],
     ),
     ("Move in and out", &["import", "attach", "migrate", "release"]),
     ("Control access", &["auth", "internet", "access", "account", "audit"]),

@@ -66,6 +66,7 @@ mod stored;
 mod tasks;
 mod titles;
 mod top;
+mod undo;
 mod usage;
 mod values;
 
@@ -243,6 +244,8 @@ enum Command {
     /// Archive every write, so that any moment can be restored
     #[command(subcommand)]
     Archive(archive::Archive),
+    /// Put keys back as they were at an earlier time, while the cluster serves
+    Undo(undo::Undo),
     /// Show who wrote or deleted a key, and when
     History(history::History),
     /// Show the slow requests that the members logged, and their clients
@@ -496,6 +499,7 @@ fn run(arguments: Arguments) -> Result<ExitCode> {
         Command::Slow(wanted) => slow::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Archive(command) => archive::run(&Client::open(&global)?, &command, global.output)?,
         Command::History(wanted) => history::run(&Client::open(&global)?, &wanted, global.output)?,
+        Command::Undo(wanted) => undo::run(&Client::open(&global)?, &wanted, global.output)?,
         Command::Analyze(wanted) => analyze::run(&global, &wanted)?,
         Command::Kv(command) => kv::run(&Client::open(&global)?, &command, global.output)?,
         Command::Env(wanted) => env::run(&Client::open(&global)?, &wanted, global.output)?,

@@ -31,6 +31,7 @@ mod snapshot;
 mod target;
 mod traits;
 mod types;
+pub mod undo;
 mod url;
 pub mod users;
 mod v2;

@@ -14,6 +14,7 @@ mod attribution;
 mod busy;
 mod effects;
 mod index;
+mod past;
 mod query;
 mod request;
 #[cfg(test)]
@@ -23,6 +24,7 @@ pub use attribution::{Attribution, Cause, Mark, Origin};
 pub use busy::{Busy, BusyQuery, Load};
 pub use effects::{Effect, Effects, KeyValue, MAX_VALUE_BYTES};
 pub use index::{Appender, Index, Part, Point};
+pub use past::Past;
 pub use query::{Change, Coverage, Cursor, Keys, Period, Query};
 
 /// Why the index cannot be built or read.

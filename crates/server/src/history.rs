@@ -1,6 +1,7 @@
 //! Keeps a history index for each archived instance. Every replica has its own. See `docs/design/history.md`.
 
 mod indexing;
+pub mod past;
 
 use std::{
     collections::HashMap,

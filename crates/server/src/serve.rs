@@ -173,7 +173,8 @@ pub async fn serve(settings: Settings, reload: Arc<Notify>, stop: CancellationTo
     let for_handlers = Arc::new(ForHandlers::new(backups, Arc::clone(&archives)));
     let service = service(&base, (world.clusters(), hosts), for_handlers, &monitor, &accounts)?;
     let service = Service { sites: Some(sites), clients: Some(clients), ..service };
-    let service = Service { history: Some(Arc::new(histories.clone())), ..service };
+    let past = Arc::new(crate::history::past::Pasts::new(histories.clone()));
+    let service = Service { past: Some(past), history: Some(Arc::new(histories.clone())), ..service };
     let streams = EventStreams::new(Arc::clone(&base.view), Arc::clone(&service.tickets), stop.clone());
     let (store, view) = (base.fenced(), Arc::clone(&base.view));
     let meter = Meter::new(store, view, Arc::clone(&base.clock), base.settings.charging.usage_months, &mut registry);
@@ -478,6 +479,7 @@ fn service(
         storage,
         history: None,
         buckets: settings.backup.buckets()?,
+        past: None,
         key_access: settings.console.key_access(&settings.offline_actions),
         audit: gateway_options(settings, &base.dir).audit,
         monitor: Arc::clone(monitor),

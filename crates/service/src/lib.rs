@@ -53,6 +53,7 @@ pub use handlers::{
     data::history::{Indexing, KeyHistory},
     data::keys::KeyAccess,
     data::keyspace::{AnalysisRequest, AnalysisState, keyspace_of, keyspace_options},
+    data::undo::{PastKeys, PastRequest, PastState},
     instances::release::{
         MemberSites, SiteError,
         snapshot::{RELEASE_SNAPSHOT_PATH, SnapshotPermit},

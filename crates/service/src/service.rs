@@ -76,6 +76,8 @@ pub struct Service {
     pub buckets: AllowedBuckets,
     /// What may be done with keys of instances through the API. `None` allows only root users.
     pub key_access: Option<KeyAccess>,
+    /// Reads earlier keys, and writes them back.
+    pub past: Option<Arc<dyn crate::PastKeys>>,
     /// Where the audit log is, which is also read from; `None` where none is written.
     pub audit: Option<AuditOptions>,
     /// What members' metrics said over the last two hours.

@@ -30,6 +30,7 @@ mod sign_in;
 mod silences;
 mod slow;
 mod snapshots;
+mod undo;
 mod usage;
 mod users;
 
@@ -63,5 +64,6 @@ pub use sign_in::*;
 pub use silences::*;
 pub use slow::*;
 pub use snapshots::*;
+pub use undo::*;
 pub use usage::*;
 pub use users::*;

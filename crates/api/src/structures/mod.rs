@@ -23,6 +23,7 @@ mod settings;
 mod slow;
 mod snapshot;
 mod task;
+mod undo;
 
 pub use archive::EtcdArchiveSpan;
 pub use backup::{
@@ -58,3 +59,4 @@ pub use settings::{
 pub use slow::{EtcdSlowClient, EtcdSlowGroup};
 pub use snapshot::{EtcdBackupSettings, EtcdSnapshot, EtcdSnapshotPolicy};
 pub use task::{EtcdTaskInfo, TaskStepInfo};
+pub use undo::EtcdKeyUndo;

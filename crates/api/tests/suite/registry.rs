@@ -407,7 +407,7 @@ fn every_field_that_names_a_password_key_or_ticket_is_a_secret() {
         // What etcd keeps a value under is called a key as well.
         let private_key = field.name == "Key"
             && !place.contains("EtcdKey")
-            && !["EtcdPermission", "DescribeEtcdHistory"].contains(&place);
+            && !["EtcdPermission", "DescribeEtcdHistory", "DescribeEtcdUndo"].contains(&place);
         // `NeedResetPassword` is a flag.
         let password = field.name.contains("Password") && field.name != "NeedResetPassword";
         let secret = ["SecretKey", "SecretAccessKey", "Token", "TmpSecretKey", "WebIdentityToken"]

@@ -11,3 +11,4 @@ pub(crate) mod keyspace;
 pub(crate) mod members;
 pub(crate) mod names;
 pub(crate) mod rpc_methods;
+pub(crate) mod undo;

@@ -170,6 +170,7 @@ impl Bench {
             storage: Arc::new(Storage { transfers: Arc::clone(&transfers), ..Storage::default() }),
             history: None,
             buckets: crate::AllowedBuckets::default(),
+            past: None,
             key_access: Some(KeyAccess::Write),
             audit: None,
             alertmanager: None,

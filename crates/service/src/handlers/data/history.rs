@@ -227,7 +227,7 @@ fn described(Change { timeline, effect, mut origin }: Change) -> EtcdKeyChange {
     }
 }
 
-fn no_archive(id: &InstanceId) -> Error {
+pub(super) fn no_archive(id: &InstanceId) -> Error {
     Error::new(
         Code::OperationDenied,
         format!(
