@@ -13,7 +13,7 @@ use serde_json::json;
 
 use super::{
     client::Client,
-    confirm::is_run_by_a_person,
+    confirm::is_interactive,
     history::{print_values, when_ready},
     output::{Format, inform, print_data, say},
     progress::Progress,
@@ -165,7 +165,7 @@ fn preview(client: &Client, undo: &Undo) -> Result<Preview> {
 }
 
 fn confirm(client: &Client) -> Result<()> {
-    if client.is_confirmed() || !is_run_by_a_person() {
+    if !is_interactive(client) {
         return Ok(());
     }
     inform!("Make these changes? [y/N]");

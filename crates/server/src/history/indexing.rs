@@ -125,7 +125,7 @@ impl Histories {
 
     /// The service empties this folder when it starts.
     fn work_dir(&self) -> Result<PathBuf> {
-        let dir = self.sources.data_dir.join("backup-work");
+        let dir = self.sources.data_dir.join(crate::storage::WORK_DIR).join("restores");
         DirBuilder::new().recursive(true).mode(0o700).create(&dir)?;
         Ok(dir)
     }

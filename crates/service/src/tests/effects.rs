@@ -282,6 +282,9 @@ async fn effects_that_need_an_allow_match_the_access_matrix() {
             };
             let is_allowed =
                 answer.as_ref().err().is_none_or(|error| lacks_source(error) || error.code() == Code::DryRunOperation);
+            // History checks its permissions before it looks for the archive.
+            let lacks_archive = |error: &Error| error.message(Language::En).contains("has no WAL archive");
+            let is_allowed = is_allowed || answer.as_ref().is_err_and(lacks_archive);
             assert!(is_allowed || is_refusal(&answer), "{row:?}: {answer:?}");
             row.push(if is_allowed { word } else { "-" });
         }
