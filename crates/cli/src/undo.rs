@@ -102,7 +102,7 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
         } else {
             confirm(client)?;
             inform!("If this is interrupted, continue with: {pinned}");
-            (done, skipped) = apply(client, request, total)
+            (done, skipped) = apply(client, request.clone(), total)
                 .with_context(|| format!("the undo is incomplete (`{command}` previews the rest)"))?;
             inform!("Put back {done} of {total} keys.");
         }
@@ -113,10 +113,11 @@ pub fn run(client: &Client, undo: &Undo, format: Format) -> Result<()> {
     } else {
         print_data(format, &data)?;
     }
-    ensure!(
-        done >= total || client.is_dry_run(),
-        "some previewed keys were skipped. To preview them again, run: {command} --dry-run"
-    );
+    if client.is_dry_run() {
+        // Checks that the user may also apply it.
+        return client.call(&request).map(drop);
+    }
+    ensure!(done >= total, "some previewed keys were skipped. To preview them again, run: {command} --dry-run");
     Ok(())
 }
 
