@@ -201,6 +201,7 @@ action! {
             and [Hibernating, Hibernated] if HibernationOpen,
         effects: [
             COPIES_DATA by ["NewInstance"], CREATES_INSTANCE by ["NewInstance"], CHOOSES_CA by ["NewInstance.ClientCa"],
+            READS_KEY_NAMES by ["PointInTime.BeforeDeleteOf"],
         ],
         extension: true,
         errors: [

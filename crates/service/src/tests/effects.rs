@@ -193,6 +193,7 @@ async fn scenario(action: &str, effect: &Effect, parameter: &str) -> (World, Val
         "NewInstance.ClientCa" => json!({ "NewInstance": { "ClientCa": user_ca::input() } }),
         // A real snapshot would wait for the controller.
         "FinalSnapshotName" => json!({ "FinalSnapshotName": "final", "DryRun": true }),
+        "PointInTime.BeforeDeleteOf" => json!({ "PointInTime": { "BeforeDeleteOf": "/a" } }),
         "UseApi" => json!({ "UseApi": 1 }),
         "MonitorSettings" | "MonitorSettings.ExistedPrometheusInstanceId" => monitored_by(PROMETHEUS),
         "MonitorSettings.PrometheusCreationParam" => new_prometheus,

@@ -94,7 +94,8 @@ impl Service {
             (Some(name), None) => name,
             (None, Some(wanted)) => {
                 self.visible_snapshots(context, source.as_str())?;
-                let found = self.find_moment(source, wanted).await?;
+                let wanted = self.resolve_deletion(context, source, wanted).await?;
+                let found = self.find_moment(source, &wanted).await?;
                 return Ok((self.restore_of(source, found.moment, skip_backup), found.estimate));
             }
             (Some(_), Some(_)) => return Err(Error::mutually_exclusive("SnapshotName", "PointInTime")),

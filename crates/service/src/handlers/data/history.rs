@@ -7,7 +7,7 @@ use base64::{Engine, prelude::BASE64_STANDARD};
 use cetcd_api::{
     Code, Error, Language,
     actions::{DescribeEtcdHistory, DescribeEtcdHistoryRequest, DescribeEtcdHistoryResponse},
-    structures::{EtcdHistoryCoverage, EtcdKeyChange, EtcdValue},
+    structures::{EtcdHistoryCoverage, EtcdKeyChange, EtcdPointInTime, EtcdValue},
 };
 use cetcd_core::InstanceId;
 use cetcd_etcd::keyspace::{escape, unescape};
@@ -125,13 +125,17 @@ impl Service {
         Ok((history, EtcdHistoryCoverage { indexing: indexing == Indexing::Running, earliest, latest, warnings }))
     }
 
-    /// Returns the timeline of a key's latest deletion, and the revision before it.
-    pub(crate) async fn before_delete_of(
+    /// Replaces `BeforeDeleteOf` by the revision before that key's latest deletion.
+    pub(crate) async fn resolve_deletion(
         &self,
         context: &Context,
         id: &InstanceId,
-        key: &str,
-    ) -> Result<(String, i64), Error> {
+        wanted: &EtcdPointInTime,
+    ) -> Result<EtcdPointInTime, Error> {
+        let (Some(key), None) = (&wanted.before_delete_of, wanted.revision) else { return Ok(wanted.clone()) };
+        if wanted.timeline.is_some() {
+            return Err(Error::mutually_exclusive("PointInTime.BeforeDeleteOf", "PointInTime.Timeline"));
+        }
         self.require_key_names(context, id.as_str())?;
         let query = Query { only_deletions: true, ..Query::newest(Keys::One(unescaped("BeforeDeleteOf", key)?), 1) };
         let history = self.history.as_deref().ok_or_else(|| no_archive(id))?;
@@ -155,7 +159,8 @@ impl Service {
                 &format!("历史中没有该键的删除记录。`cetcd history {id} --prefix PREFIX --deleted` 可列出删除记录"),
             )
         })?;
-        Ok((deletion.timeline, deletion.effect.revision.cast_signed() - 1))
+        let revision = Some(deletion.effect.revision.cast_signed() - 1);
+        Ok(EtcdPointInTime { revision, timeline: Some(deletion.timeline), before_delete_of: None, ..wanted.clone() })
     }
 }
 
