@@ -136,8 +136,9 @@ def test_quorum_loss_shows_its_cause_and_one_next_step(server, version):
     for process in lost:
         wipe(process)
         os.kill(process.pid, signal.SIGKILL)
-    preview = ("api", "call", "RecoverEtcdInstance", "--json", json.dumps({"InstanceId": instance, "DryRun": True}), "-o", "json")
-    until("a recovery is possible", lambda: cetcd(server, *preview)["Recoverable"], 90, 0.5)
+    until(
+        "the loss is confirmed", lambda: sum(bool(one["DataLost"]) for one in cetcd(server, "members", "down", "-o", "json")) == 2, 90, 0.5
+    )
     for columns in WIDTHS:
         screen = on_screen(server, "status", "down", columns=columns)
         assert screen.lines[1].startswith("The cluster has lost quorum") and not screen.too_wide
