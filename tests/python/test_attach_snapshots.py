@@ -7,6 +7,7 @@ from support.clients import Sdk
 from support.command import cetcd, output_of
 from support.members import problems
 from support.migration import peer_flags
+from support.server import free_port
 from support.waiting import until
 from test_attach import served
 from test_attach_data_loss import accept, kill_all, local_source, put, rebuild, reported_loss, start_all
@@ -67,6 +68,7 @@ def test_loss_is_noticed_after_the_revision_has_caught_up(tmp_path, version, los
             source.etcdctl("compaction", "5")
         server.start()
         assert "no longer has the history" in reported_loss(api, instance)["Reason"]
+        assert "may lack the data" in output_of(server, "snapshot", "restore", "prod", "--latest", "--new", "copy", "--dry-run")
         accept(server, source, instance)
 
 
@@ -87,3 +89,13 @@ def test_ordinary_changes_are_no_loss_and_retention_continues(tmp_path, version)
         server.start()
         until("retention continues", lambda: not one(api, instance, first["Name"]), 150, 1)
         assert "HistoryKept" not in problems(api, instance)
+
+
+@pytest.mark.variant
+def test_commands_claim_nothing_that_they_did_not_check(tmp_path, version):
+    with local_source(tmp_path, version) as source, served() as server:
+        closed = f"https://127.0.0.1:{free_port()}"
+        for more in ([], ["--update"]):
+            printed = output_of(server, "attach", "prod", f"--endpoints={source.urls[0]},{closed}", *source.pki.flags(), *more)
+            assert f"failed its health check: {closed}" in printed
+        assert "Upgrading" not in output_of(server, "upgrade", "prod", code=3)

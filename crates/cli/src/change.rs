@@ -83,13 +83,17 @@ pub fn resize(client: &Client, resize: &Resize) -> Result<()> {
 
 /// Upgrades and waits.
 pub fn upgrade(client: &Client, upgrade: &Upgrade) -> Result<()> {
+    // A caller may be allowed to upgrade an instance that it cannot list.
+    let instance = client.instance(&upgrade.id).ok();
+    let is_external = instance.as_deref().is_some_and(super::attach::is_external);
     let version = match &upgrade.version {
         Some(version) => Some(version.clone()),
+        // The service refuses this, so no upgrade is announced.
+        None if is_external => instance.as_ref().map(|instance| instance.version.clone()),
         None => successor(client, &upgrade.id)?,
     };
     let Some(version) = version else { return Ok(()) };
-    // A caller may be allowed to upgrade an instance that it cannot list.
-    if let Ok(instance) = client.instance(&upgrade.id) {
+    if let Some(instance) = instance.filter(|_| !is_external) {
         warn_about_upgrade(&upgrade.id, &instance.version, &version);
     }
     let request = UpgradeEtcdInstanceRequest {

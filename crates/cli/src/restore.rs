@@ -121,6 +121,7 @@ pub fn run(global: &Global, wanted: &Restore) -> Result<()> {
         if wanted.latest && point.is_none() {
             let newest = name.insert(newest_good(&here, id, &tried)?);
             inform!("{id}: the newest good snapshot is {newest}");
+            super::attach::warn_about_lost_history(&here, id);
         }
         let before = if wanted.new.is_none() { change::Before::of(&here, id)? } else { change::Before::default() };
         let reply = here.call(&RestoreEtcdSnapshotRequest {

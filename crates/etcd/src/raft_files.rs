@@ -17,6 +17,8 @@ use serde_json::Value;
 
 /// A Raft snapshot without v2 data has a few kilobytes, so a larger one is not parsed.
 const MAX_SNAPSHOT_BYTES: usize = 4 << 20;
+/// etcd starts a new WAL file after 64 MB. The limit bounds the memory that one record of an upload can take.
+const MAX_WAL_BYTES: u64 = 128 << 20;
 /// Limits for the v2 paths that are followed.
 const MAX_PATHS: usize = 1000;
 const MAX_PATH_CHARS: usize = 256;
@@ -44,7 +46,7 @@ pub struct RaftFiles {
 impl RaftFiles {
     /// Adds a WAL file.
     pub fn add_wal(&mut self, input: impl Read) -> io::Result<()> {
-        let mut reader = Reader::new(BufReader::with_capacity(64 << 10, input));
+        let mut reader = Reader::new(BufReader::with_capacity(64 << 10, input.take(MAX_WAL_BYTES)));
         while let Some(record) = reader.read()? {
             if let Record::Entry(entry) = record {
                 self.add_entry(&entry);

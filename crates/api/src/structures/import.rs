@@ -14,7 +14,7 @@ structure! {
         /// Number of keys at that revision.
         "Keys" keys: Option<u64> => example("1200");
         /// The first 20 files of the archive that were not imported. The WAL and Raft snapshots are covered by Warnings.
-        "FilesLeftOut" files_left_out: Option<Vec<String>>;
+        "FilesLeftOut" files_left_out: Option<Vec<String>> => example("[\"cluster.rkestate\"]");
         /// Number of all such files.
         "FilesLeftOutCount" files_left_out_count: Option<u64> => example("0");
         /// Size of the unpacked snapshot in bytes.

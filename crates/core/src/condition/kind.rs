@@ -60,8 +60,8 @@ conditions! {
     ClusterAccessible {
         Critical, alert: "EtcdClusterInaccessible", next: "cetcd status ID",
         trouble: "cetcd cannot access the external cluster" / "cetcd 无法访问外部集群",
-        advice: "The cluster may still be serving its clients, but it is neither monitored nor backed up. Check its members and the network. If its addresses or credentials have changed, run `cetcd attach ID --update` with the new ones. If the cluster was rebuilt, add `--accept-new-cluster`."
-            / "集群可能仍在为客户端提供服务，但已无法监控和备份。请检查其成员和网络。若地址或凭证已变更，请使用新的地址或凭证执行 `cetcd attach ID --update`。若集群已重建，请加上 `--accept-new-cluster`。",
+        advice: "The cluster may still be serving its clients, but it is neither monitored nor backed up. Check its members and the network. If its addresses or credentials have changed, run `cetcd attach ID --update` with all its credentials and any new endpoints. If the cluster was rebuilt, add `--accept-new-cluster`."
+            / "集群可能仍在为客户端提供服务，但已无法监控和备份。请检查其成员和网络。若地址或凭证已变更，请带上全部凭证和新的地址执行 `cetcd attach ID --update`。若集群已重建，请加上 `--accept-new-cluster`。",
     }
     /// An attached cluster still has the writes that it had.
     HistoryKept {

@@ -48,7 +48,7 @@ impl Handler<AttachEtcdCluster> for Service {
         let AttachEtcdClusterRequest { name, description, endpoints, ca_cert, cert, key, user, password } = request;
         self.require_quota(context).await?;
         let given = Given { endpoints, ca_cert, cert, key, user, password };
-        let Checked { attachment, secrets, version } = self.check_attachment(context, given, None).await?;
+        let Checked { attachment, secrets, version, failed } = self.check_attachment(context, given, None).await?;
         let mut spec = Spec { hosting: Hosting::External(Box::new(attachment)), ..Spec::new(version) };
         (spec.meta.name, spec.meta.description) = (name, description.unwrap_or_default());
         // The size is only the default for an instance that is restored from this one's snapshots.
@@ -74,7 +74,10 @@ impl Handler<AttachEtcdCluster> for Service {
                 .then(Op::put(&quota_key, instance.id.as_str().to_owned()));
             Ok::<_, Error>(self.commit(txn).await?.then_some(instance.id))
         });
-        Ok(AttachEtcdClusterResponse { instance_id: attached.await?.ok_or_else(overtaken)?.into() })
+        Ok(AttachEtcdClusterResponse {
+            instance_id: attached.await?.ok_or_else(overtaken)?.into(),
+            failed_endpoints: Some(failed),
+        })
     }
 }
 
@@ -91,7 +94,8 @@ impl Handler<ModifyEtcdAttachment> for Service {
         let current = attachment_of(&known, "ModifyEtcdAttachment")?;
         let endpoints = endpoints.filter(|all| !all.is_empty()).unwrap_or_else(|| current.endpoints.clone());
         let given = Given { endpoints, ca_cert, cert, key, user, password };
-        let Checked { attachment, secrets, version } = self.check_attachment(context, given, Some(&known.id)).await?;
+        let Checked { attachment, secrets, version, failed } =
+            self.check_attachment(context, given, Some(&known.id)).await?;
         self.retry(&instance_id, || async {
             let _alone = self.queues.enter(&instance_id).await;
             let stored = self.stored(context, &instance_id).await?;
@@ -119,7 +123,7 @@ impl Handler<ModifyEtcdAttachment> for Service {
                 .when(Compare::mod_revision(records::instance_key(&instance.id), stored.revision))
                 .then(records::put_instance(&instance))
                 .then(external::put(&self.sealer, &instance.id, &secrets));
-            Ok(self.commit(txn).await?.then_some(ModifyEtcdAttachmentResponse {}))
+            Ok(self.commit(txn).await?.then(|| ModifyEtcdAttachmentResponse { failed_endpoints: Some(failed.clone()) }))
         })
         .await
     }
