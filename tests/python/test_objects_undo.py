@@ -17,7 +17,12 @@ NAMES = ["a", "b", "c"]
 def test_deleted_config_maps_return_to_a_running_informer(own_server, version, tmp_path):
     instance, etcd, pki = made(own_server, version, tmp_path, 1)
     cetcd(own_server, "archive", "enable", instance)
-    flags = [f"--etcd-servers={etcd['Endpoint']}", f"--etcd-cafile={pki}/ca.pem", f"--etcd-certfile={pki}/client.pem", f"--etcd-keyfile={pki}/client.key"]
+    flags = [
+        f"--etcd-servers={etcd['Endpoint']}",
+        f"--etcd-cafile={pki}/ca.pem",
+        f"--etcd-certfile={pki}/client.pem",
+        f"--etcd-keyfile={pki}/client.key",
+    ]
     with apiserver(tmp_path, version, "shop", flags) as (kubectl, _):
 
         def objects():

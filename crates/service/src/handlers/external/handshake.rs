@@ -26,12 +26,14 @@ pub(super) fn explain(url: &ClientUrl, cause: &str) -> Option<Error> {
             format!("或其中间 CA 是 X.509 第 1 版，而 cetcd 需要第 3 版。请用 `{reissue}` 替换。"),
         )
     } else if has(&["BadSignature", "UnsupportedSignatureAlgorithm", "HandshakeFailure"]) {
+        // The rest is a debug dump of algorithm identifiers.
+        let evidence = cause.split(" {").next().unwrap_or(cause);
         (
             format!(
-                "could not be verified. Check that `CaCert` is the cluster's CA. cetcd does not support ECDSA P-521, RSA-1024 or SHA-1, and `openssl x509 -text -in FILE` shows what a certificate uses. Replace such a CA with `{NEW_CA}`, and such a member's certificate with `{reissue}`."
+                "could not be verified ({evidence}). Check that `CaCert` is the cluster's CA. cetcd does not support ECDSA P-521, RSA-1024 or SHA-1, and `openssl x509 -text -in FILE` shows what a certificate uses. Replace such a CA with `{NEW_CA}`, and such a member's certificate with `{reissue}`."
             ),
             format!(
-                "未能通过验证。请确认 `CaCert` 是该集群的 CA。cetcd 不支持 ECDSA P-521、RSA-1024 和 SHA-1，可用 `openssl x509 -text -in FILE` 查看证书所用的算法。此类 CA 请用 `{NEW_CA}` 替换，此类成员证书请用 `{reissue}` 替换。"
+                "未能通过验证（{evidence}）。请确认 `CaCert` 是该集群的 CA。cetcd 不支持 ECDSA P-521、RSA-1024 和 SHA-1，可用 `openssl x509 -text -in FILE` 查看证书所用的算法。此类 CA 请用 `{NEW_CA}` 替换，此类成员证书请用 `{reissue}` 替换。"
             ),
         )
     } else {
