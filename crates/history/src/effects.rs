@@ -169,7 +169,8 @@ impl Effects {
 
     pub(crate) fn each(&self, revision: u64, mut visit: impl FnMut(&Effect) -> Result<()>) -> Result<()> {
         let mut select = self.0.database.prepare_cached(
-            "SELECT sub, key, iif(size IS NULL, ifnull(old_lease, 0), lease), size, old_size, value, ifnull(old_value, x'')
+            "SELECT sub, key, CASE WHEN size IS NULL THEN ifnull(old_lease, 0) ELSE lease END,
+                size, old_size, value, ifnull(old_value, x'')
              FROM effects WHERE revision = ? ORDER BY sub",
         )?;
         let mut rows = select.query([revision])?;
