@@ -34,7 +34,7 @@ pub fn suggest_sudo(error: &anyhow::Error, data_dir: &Path) {
 pub fn create_for_service(dir: &Path, data_dir: &Path) -> Result<()> {
     let dir = std::path::absolute(dir)?;
     let missing: Vec<&Path> = dir.ancestors().take_while(|one| !one.exists()).collect();
-    let former = umask(Mode::WGRP | Mode::WOTH);
+    let former = umask(Mode::from_raw_mode(0o022));
     let created = fs::create_dir_all(&dir);
     umask(former);
     created.with_context(|| format!("cannot write to {}", dir.display()))?;
