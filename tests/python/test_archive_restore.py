@@ -37,7 +37,7 @@ def test_quiet_cluster_and_second_attempt(own_server, version, tmp_path):
         (["--revision", "99"], "The latest usable one is 3"),
         (["--at", "latest", "--timeline", "none"], subject.describe()["Timeline"]),
     ]:
-        assert words in subject.restore(*flags, "--replace", code=1)
+        assert words in subject.restore(*flags, "--replace", code=3)
 
     subject.restore("--at", early, "--replace")
     assert subject.ctl("get", "key", "--print-value-only") == "early\n"
@@ -136,7 +136,7 @@ def test_time_that_the_archiver_missed_names_its_neighbours(own_server, version,
     missed = now()
     own_server.start()
     subject.put("key", "observed again")
-    refusal = subject.restore("--at", missed, "--replace", code=1)
+    refusal = subject.restore("--at", missed, "--replace", code=3)
     with subject.copy(Time=re.search(r"nearest usable times are (\S+)", refusal)[1]) as (client, _):
         assert client.get("key") == "observed"
     with subject.copy(Revision=3) as (client, _):
