@@ -66,11 +66,7 @@ export function useForm(
 
 export function focusFirstProblem(): void {
   // After React has marked them.
-  requestAnimationFrame(() => {
-    const field = document.querySelector<HTMLElement>('[aria-invalid="true"]')
-    field?.closest('details')?.setAttribute('open', '')
-    field?.focus()
-  })
+  requestAnimationFrame(() => document.querySelector<HTMLElement>('[aria-invalid="true"]')?.focus())
 }
 
 /** A number field's text as a number; what is no number stays text, for the check to find. */

@@ -18,13 +18,12 @@ const PREFIX: &str = "drill-";
 const LOCK: &str = "lock";
 
 /// The folder of a restore test that is under way. Its lock is held until it is removed.
-pub struct Place {
+pub(crate) struct Place {
     path: PathBuf,
     lock: Option<File>,
 }
 
 impl Place {
-    /// Creates and locks a folder in `work_dir`.
     pub fn make(work_dir: &Path, instance: &InstanceId) -> Result<Self> {
         let make = || {
             DirBuilder::new().recursive(true).mode(0o700).create(work_dir)?;
@@ -37,7 +36,6 @@ impl Place {
         make().map_err(Error::io(format!("create a folder in {}", work_dir.display())))
     }
 
-    /// The folder.
     pub fn path(&self) -> &Path {
         &self.path
     }

@@ -73,9 +73,6 @@ pub struct Status {
     /// The revisions of an attached cluster, also during its migration.
     #[serde(default, skip_serializing_if = "History::is_empty")]
     pub history: History,
-    /// The result of the last check for v2 data. Only attached and migrated clusters are checked.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub v2_data: Option<crate::v2::V2Data>,
     /// The latest migration from an attached cluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub migration: Option<MigrationStatus>,
@@ -401,7 +398,7 @@ impl MemberRecord {
 
     /// Where its peers are to reach it.
     pub fn peer_url(&self) -> String {
-        self.exposed.map_or_else(|| self.own_peer_url(), |exposed| exposed.url())
+        format!("https://{}", self.exposed.map_or(self.peer, |exposed| exposed.advertised))
     }
 
     /// Its peer URL outside a migration.
@@ -411,7 +408,7 @@ impl MemberRecord {
 
     /// The addresses that are reserved for it.
     pub fn addresses(&self) -> impl Iterator<Item = SocketAddr> + use<> {
-        [self.client, self.peer].into_iter().chain(self.exposed.into_iter().flat_map(Exposed::addresses))
+        [self.client, self.peer].into_iter().chain(self.exposed.map(|exposed| exposed.listen))
     }
 
     /// Whether that is the only one of `urls`: what the cluster's list should say of it.
@@ -422,7 +419,7 @@ impl MemberRecord {
     /// Whether that is `url`.
     pub fn is_at(&self, url: &str) -> bool {
         let address: Option<SocketAddr> = url.strip_prefix("https://").and_then(|address| address.parse().ok());
-        address == Some(self.peer) || self.exposed.is_some_and(|exposed| url == exposed.url())
+        address == Some(self.peer) || self.exposed.is_some_and(|exposed| address == Some(exposed.advertised))
     }
 }
 

@@ -24,7 +24,6 @@ use crate::{
     Options,
     admission::Admission,
     backends::{Backend, Backends, Farewell},
-    clients::{Bytes, Clients},
     descriptors::Shortage,
     files::{PublicStatus, Route, RouteStatus},
     gate::Gate,
@@ -103,7 +102,6 @@ struct Shared {
     revocations: watch::Sender<u64>,
     connections: TaskTracker,
     counters: Counters,
-    clients: Arc<Clients>,
 }
 
 #[derive(Default)]
@@ -111,7 +109,8 @@ struct Counters {
     accepted: AtomicU64,
     refused: AtomicU64,
     failed: AtomicU64,
-    bytes: Bytes,
+    bytes_in: AtomicU64,
+    bytes_out: AtomicU64,
 }
 
 impl Shared {
@@ -139,7 +138,7 @@ impl Pausable for Shared {
     }
 
     fn answered(&self) -> u64 {
-        self.counters.bytes.outwards.load(Ordering::Relaxed)
+        self.counters.bytes_out.load(Ordering::Relaxed)
     }
 
     fn farewell(&self, member: SocketAddr) -> Farewell {
@@ -169,7 +168,6 @@ impl RouteServer {
             revocations: watch::Sender::new(route.revocations),
             connections: TaskTracker::new(),
             counters: Counters::default(),
-            clients: Arc::new(Clients::new(std::time::Instant::now())),
         });
         Self {
             route,
@@ -243,10 +241,6 @@ impl RouteServer {
         self.error = Some(reason);
     }
 
-    pub(crate) fn clients(&self) -> &Arc<Clients> {
-        &self.shared.clients
-    }
-
     /// Whether it listens where it should.
     pub fn serving(&self) -> bool {
         self.listener.as_ref().is_some_and(|listener| listener.listens_at(self.route.listen))
@@ -283,8 +277,8 @@ impl RouteServer {
             accepted: counters.accepted.load(Ordering::Relaxed),
             refused: counters.refused.load(Ordering::Relaxed),
             failed: counters.failed.load(Ordering::Relaxed),
-            bytes_in: counters.bytes.inwards.load(Ordering::Relaxed),
-            bytes_out: counters.bytes.outwards.load(Ordering::Relaxed),
+            bytes_in: counters.bytes_in.load(Ordering::Relaxed),
+            bytes_out: counters.bytes_out.load(Ordering::Relaxed),
         }
     }
 
@@ -488,14 +482,12 @@ async fn pass_on(
         };
         candidate.succeeded();
         sockets::tune_for_member(&backend);
-        let local = backend.local_addr().ok().filter(|_| shared.options.counts_clients);
-        let tracked = local.map(|local| shared.clients.track(peer.ip().to_canonical(), local, address));
-        let source = tracked.as_ref().map(|tracked| &*tracked.bytes);
+        let counters = &shared.counters;
         let (idle, place) = (shared.options.half_closed_idle, usage.place());
         let usage = usage.counted_in(&counted.answered);
         tokio::select! {
             biased;
-            ended = relay(client, &mut backend, &shared.gate, &shared.counters.bytes, source, idle, usage) => {
+            ended = relay(client, &mut backend, &shared.gate, &counters.bytes_in, &counters.bytes_out, idle, usage) => {
                 if let Err(error) = ended {
                     debug!(instance = shared.instance, %peer, %address, "connection ended: {error}");
                 }

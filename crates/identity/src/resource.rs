@@ -2,10 +2,7 @@
 
 use std::fmt;
 
-use cetcd_api::{
-    Action as _, ActionInfo, Product, Target,
-    actions::{CreateSignInCode, GetFederationToken},
-};
+use cetcd_api::{Action as _, ActionInfo, Product, Target, actions::GetFederationToken};
 
 use crate::pattern::Pattern;
 use crate::{Error, Inventory};
@@ -30,9 +27,9 @@ pub(crate) fn has_no_resource(action: &ActionInfo) -> bool {
 /// Returns true if `action` needs no allow, but an explicit deny on the whole service refuses it.
 ///
 /// The other actions about the caller cannot be denied. `GetCallerIdentity` grants nothing, and a caller of
-/// `AssumeRoleWithWebIdentity` or `RedeemSignInCode` has no policies yet.
+/// `AssumeRoleWithWebIdentity` has no policies yet.
 pub fn is_allowed_unless_denied(action: &ActionInfo) -> bool {
-    [CreateSignInCode::INFO.name, GetFederationToken::INFO.name].contains(&action.name)
+    action.name == GetFederationToken::INFO.name
 }
 
 /// What an action is done to.

@@ -17,7 +17,6 @@ mod judge;
 mod metric;
 mod saved;
 mod saving;
-mod source;
 mod text;
 mod watch;
 

@@ -2,7 +2,6 @@
 
 mod files;
 mod listener;
-mod pinned;
 
 use std::sync::Arc;
 
@@ -15,7 +14,6 @@ use rustls::{
 
 pub use files::{Contents, FileError, Files};
 pub use listener::serve;
-pub use pinned::etcd_verifier;
 pub use rustls::pki_types::CertificateDer;
 
 /// What one side presents and trusts, PEM. It is never quoted in an error.

@@ -28,7 +28,7 @@ use super::{
     files,
     heartbeat::{self, Heartbeat, Rhythm},
     member::blocking,
-    member_ports, peer_relays,
+    member_ports,
     supervised::Supervised,
 };
 use cetcd_runtime::{EndpointSpec, EndpointView, Error};
@@ -186,10 +186,6 @@ impl Endpoint {
             let _changing = self.changing.lock().await;
             route.revocations = self.route(&spec.instance).await?.map_or(0, |present| present.revocations);
             self.write(&spec.instance, &route).await?;
-            let (dir, of, members) = (self.dir(), spec.instance.clone(), spec.members.clone());
-            blocking(move || peer_relays::write(&dir, &of, &members))
-                .await
-                .map_err(Error::io("write the peer relays"))?;
             self.start().await?;
         }
         let mut last = None;
@@ -197,10 +193,7 @@ impl Endpoint {
             loop {
                 let (status, ports) = self.reported(&spec.instance, &route).await;
                 let applied = status.as_ref().is_some_and(|status| status.serving && same(status, &route));
-                if applied
-                    && ports.is_some_and(|ports| ports.routes.as_ref() == Some(&spec.members))
-                    && self.trouble().is_none()
-                {
+                if applied && ports.is_some() && self.trouble().is_none() {
                     return;
                 }
                 last = status;
@@ -297,13 +290,9 @@ impl Endpoint {
         let path = shared::route_path(&self.dir(), instance.as_str());
         let failed = Error::io(format!("remove {}", path.display()));
         let (dir, of) = (self.dir(), instance.clone());
-        blocking(move || {
-            member_ports::remove_separate(&dir, &of)
-                .and_then(|()| peer_relays::write(&dir, &of, &[]))
-                .and_then(|()| files::remove(&path))
-        })
-        .await
-        .map_err(failed)?;
+        blocking(move || member_ports::remove_separate(&dir, &of).and_then(|()| files::remove(&path)))
+            .await
+            .map_err(failed)?;
         if self.routes().await?.is_empty() {
             self.process.stop(self.grace).await?;
             let dir = self.dir();
@@ -401,7 +390,7 @@ impl Endpoint {
         self.process.log()
     }
 
-    pub fn dir(&self) -> PathBuf {
+    fn dir(&self) -> PathBuf {
         self.process.dir().to_owned()
     }
 

@@ -36,7 +36,6 @@ mod logs;
 mod member;
 mod member_ports;
 mod members;
-mod peer_relays;
 mod quarantine;
 mod record;
 mod release;

@@ -22,8 +22,6 @@ use cetcd_core::InstanceId;
 use serde::{Deserialize, Serialize};
 use tokio::sync::broadcast::{Receiver, error::RecvError};
 
-pub use cetcd_endpoint::clients;
-
 pub use self::{
     endpoints::{EndpointSpec, EndpointView, Endpoints, Traffic},
     error::{Error, SystemError},
@@ -32,8 +30,8 @@ pub use self::{
     orchestrator::{Layout, Objects, Orchestrated, Orchestrator},
     software::Software,
     workloads::{
-        ARCHIVER, CONFIG_DIR, CommandLine, Files, OnChange, REPORT_FILE, Workload, WorkloadId, WorkloadKind,
-        WorkloadPrograms, WorkloadSpec, WorkloadView, Workloads,
+        CONFIG_DIR, CommandLine, Files, OnChange, Workload, WorkloadId, WorkloadKind, WorkloadPrograms, WorkloadSpec,
+        WorkloadView, Workloads,
     },
 };
 

@@ -41,7 +41,6 @@ pub mod migration;
 mod misfortune;
 mod nodes;
 mod older;
-mod reconciler;
 pub mod replicas;
 mod rng;
 mod safety_backup;
@@ -54,7 +53,6 @@ mod snapshot;
 pub mod storage;
 mod tasks;
 mod trace;
-pub mod unmanaged;
 pub mod upkeep;
 
 pub use by_hand::Edit;

@@ -2,10 +2,7 @@
 
 use std::{collections::BTreeMap, fmt};
 
-use cetcd_core::{
-    InstanceId,
-    member::{JwtKey, KeyPair},
-};
+use cetcd_core::{InstanceId, member::KeyPair};
 use serde::{Deserialize, Serialize};
 use zeroize::Zeroizing;
 
@@ -18,9 +15,6 @@ pub struct PeerCredentials {
     pub ca: String,
     /// How hosted members get a certificate that the source trusts.
     pub identity: PeerIdentity,
-    /// The hosted members' key for JWT tokens. It is copied to their certificates, where it outlasts the migration.
-    #[serde(default)]
-    pub jwt: Option<JwtKey>,
 }
 
 /// The origin of the peer certificates that hosted members present during a migration.
@@ -36,8 +30,6 @@ pub enum PeerIdentity {
     },
     /// All members present this certificate.
     Certificate(KeyPair),
-    /// The source uses plain HTTP, and asks for none.
-    Plain,
 }
 
 impl fmt::Debug for PeerCredentials {

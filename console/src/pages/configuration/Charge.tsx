@@ -1,7 +1,6 @@
 // The instance's usage and cost, and the renewal of a prepaid period.
 
 import { useState } from 'react'
-import { useFeature } from '../../api/features'
 import { useRead } from '../../api/queries'
 import { useHasAction } from '../../api/schema'
 import { useT } from '../../i18n'
@@ -16,8 +15,7 @@ export function Charge({ instance: { InstanceId: id } }: State) {
   const isKnown = useHasAction('DescribeEtcdUsage')
   const charge = useRead('DescribeEtcdCharge', { InstanceId: id }, { enabled: isKnown }).data
   const usage = useRead('DescribeEtcdUsage', { InstanceIds: [id], Limit: 1 }, { enabled: isKnown }).data
-  const hasBilling = useFeature('Billing')
-  if (!charge || !(hasBilling || charge.ExpiresAt)) return null
+  if (!charge) return null
   const total = usage?.Total
   const cost =
     total?.Cost !== null && total?.Cost !== undefined

@@ -21,12 +21,9 @@ export function InstancePage() {
   if (instance.isPending) return <Waiting />
   if (shown === null) {
     return (
-      <>
-        <FailedTask key={id} id={id} />
-        <Empty title={t('instance.gone', { id })} action={<Link to="/instances">{t('instances.back')}</Link>}>
-          {t('instance.goneHint')}
-        </Empty>
-      </>
+      <Empty title={t('instance.gone', { id })} action={<Link to="/instances">{t('instances.back')}</Link>}>
+        {t('instance.goneHint')}
+      </Empty>
     )
   }
   if (!shown) return <Failure error={instance.error} retry={() => void instance.refetch()} />
@@ -66,11 +63,6 @@ export function InstancePage() {
         <Link to="/instances/$id/metrics" params={{ id }} search={{}}>
           {t('instance.metrics')}
         </Link>
-        {isHosted && (
-          <Link to="/instances/$id/load" params={{ id }}>
-            {t('load.title')}
-          </Link>
-        )}
         <Link to="/instances/$id/configuration" params={{ id }}>
           {t('instance.configuration')}
         </Link>

@@ -18,18 +18,17 @@ interface Props {
   onClose: () => void
 }
 
-export function EditKey({ id, seen, onSaved, onClose }: Props & { onSaved?: (key: string) => void }) {
+export function EditKey({ id, seen, onClose }: Props) {
   const t = useT()
   const { text, isBase64 } = editable(seen?.Value ?? '', seen?.ValueEncoding ?? 'utf-8')
   const [name, setName] = useState('')
   const [value, setValue] = useState(text)
-  const request = {
+  const form = useForm('SetEtcdKey', {
     InstanceId: id,
     Key: seen?.Encoded ?? (name ? encoded(name) : undefined),
     Content: isBase64 ? value.trim() : encoded(value),
     ModRevision: seen?.ModRevision ?? 0,
-  }
-  const form = useForm('SetEtcdKey', request, () => request.Key && onSaved?.(request.Key))
+  })
   return (
     <FormDialog title={seen?.Key ?? t('keys.new')} form={form} submit={t('keys.save')} onClose={onClose}>
       {!seen && (

@@ -2,7 +2,6 @@
 
 mod job;
 mod member;
-mod replay;
 
 use std::{
     path::{Path, PathBuf},

@@ -110,7 +110,6 @@ pub fn of_action(
         | Action::DropMember { .. }
         | Action::AbandonMember { .. }
         | Action::ApplyObjects
-        | Action::AssignResources { .. }
         | Action::RequestEmergencyBackup
         | Action::TakeUpgradeSnapshot
         | Action::FinishJob { .. }

@@ -2,7 +2,5 @@
 
 mod attach;
 mod check;
-mod handshake;
 pub(crate) mod members;
 pub(crate) mod scope;
-mod v2;

@@ -1,6 +1,5 @@
 //! Health, events, metrics, Prometheus instances and silences.
 
-pub(crate) mod clients;
 pub(crate) mod discovery;
 pub(crate) mod events;
 pub(crate) mod health;
@@ -9,4 +8,3 @@ pub(crate) mod prometheus;
 pub(crate) mod selection;
 mod shared_hosts;
 pub(crate) mod silences;
-pub(crate) mod slow;

@@ -109,8 +109,7 @@ impl Service {
             }
             Patch::Upgrade(version) => {
                 tracing::info!(instance = instance_id, %version, "upgrading the instance because AutoUpgrade is set to patch");
-                let request =
-                    UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string(), ..Default::default() };
+                let request = UpgradeEtcdInstanceRequest { instance_id, etcd_version: version.to_string() };
                 self.perform::<UpgradeEtcdInstance>(&context, request).await.map(drop)
             }
         }

@@ -20,6 +20,5 @@ mod scenarios;
 mod services;
 mod storage;
 mod support;
-mod unmanaged;
 mod upkeep;
 mod watched;

@@ -75,8 +75,7 @@ impl State {
         instance.generation = 2;
         instance.spec.requests.recovery_asked = if self.asked { 2 } else { 0 };
         (status.cluster_id, status.observed_generation) = (Some(CLUSTER), 1);
-        let survivor =
-            |ordinal| Survivor { ordinal, index: 7, revision: 7, complete_until: None, led: false, log_end: None };
+        let survivor = |ordinal| Survivor { ordinal, index: 7, revision: 7, complete_until: None, led: false };
         status.quorum = QuorumState::Lost(QuorumLoss {
             misplaced: Vec::new(),
             strangers: 0,
@@ -149,7 +148,6 @@ impl State {
                     answers: true,
                     learner: false,
                     led: false,
-                    log_end: None,
                     index: *index,
                     revision: 1,
                     peers: peers(None),

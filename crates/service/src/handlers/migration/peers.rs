@@ -18,7 +18,7 @@ const SHORTEST_LIFE: SignedDuration = SignedDuration::from_hours(24);
 pub(super) struct Peers {
     pub credentials: PeerCredentials,
     /// When the supplied certificate or CA expires.
-    pub until: Option<Timestamp>,
+    pub until: Timestamp,
 }
 
 /// Returns only the certificates of a PEM text. etcd refuses a CA file that contains anything else.
@@ -34,12 +34,8 @@ fn unusable(error: impl std::fmt::Display) -> Error {
 }
 
 impl Peers {
-    /// `address` is the one that a supplied certificate must be valid for. Plain peers have no credentials.
-    pub fn read(given: Option<&EtcdPeerCredentials>, address: Option<IpAddr>, now: Timestamp) -> Result<Self, Error> {
-        let Some(given) = given else {
-            let credentials = PeerCredentials { ca: String::new(), identity: PeerIdentity::Plain, jwt: None };
-            return Ok(Self { credentials, until: None });
-        };
+    /// `address` is the one that a supplied certificate must be valid for.
+    pub fn read(given: &EtcdPeerCredentials, address: Option<IpAddr>, now: Timestamp) -> Result<Self, Error> {
         let ca = certificates(&given.ca);
         inspect(&ca).map_err(|_| {
             invalid("`PeerCredentials.Ca` contains no PEM certificate.", "`PeerCredentials.Ca` 中没有 PEM 格式的证书。")
@@ -55,7 +51,7 @@ impl Peers {
                 format!("`PeerCredentials` 的有效期截至 {until}，剩余有效期须至少为一天。"),
             ));
         }
-        Ok(Self { credentials: PeerCredentials { ca, identity, jwt: None }, until: Some(until) })
+        Ok(Self { credentials: PeerCredentials { ca, identity }, until })
     }
 
     /// A certificate like the one with which a hosted member will connect to the source.
@@ -65,10 +61,9 @@ impl Peers {
         version: &EtcdVersion,
         address: Option<IpAddr>,
         now: Timestamp,
-    ) -> Result<Option<KeyPair>, Error> {
+    ) -> Result<KeyPair, Error> {
         let (signer, chain) = match &self.credentials.identity {
-            PeerIdentity::Certificate(pair) => return Ok(Some(pair.clone())),
-            PeerIdentity::Plain => return Ok(None),
+            PeerIdentity::Certificate(pair) => return Ok(pair.clone()),
             PeerIdentity::Authority { signer, chain } => (signer, chain),
         };
         let authority = Authority::from_pem(&signer.cert, &signer.key).map_err(unusable)?;
@@ -80,7 +75,7 @@ impl Peers {
         if version.at_least(3, 5) {
             leaf = authority.issue_client(name.as_str(), now, life).map_err(unusable)?;
         }
-        Ok(Some(KeyPair { cert: format!("{}{chain}", leaf.cert_pem), key: leaf.key_pem.to_string() }))
+        Ok(KeyPair { cert: format!("{}{chain}", leaf.cert_pem), key: leaf.key_pem.to_string() })
     }
 }
 
